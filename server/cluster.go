@@ -38,10 +38,13 @@ func (c cluster) Others() []string {
 // isReplica reports whether a node is a read replica.
 func (c cluster) isReplica(node string) bool { return c.peers != nil && c.peers.IsReplica(node) }
 
-// Admit rejects new work while this node is in maintenance, and nearly everything once it was removed or its
-// cluster was handed over.
+// Admit rejects new work while this node is in maintenance. It rejects nearly everything once the node was removed
+// or its cluster was handed over, and while its data is too old to serve.
 func (c cluster) Admit(o *operation.Operation) error {
 	if err := c.checkNotRemoved(); err != nil && !isServedWhenRemoved(o) {
+		return err
+	}
+	if err := c.machine.CheckFloor(); err != nil && !isServedBelowFloor(o) {
 		return err
 	}
 	if err := c.site.Admit(o); err != nil {
@@ -51,6 +54,13 @@ func (c cluster) Admit(o *operation.Operation) error {
 		return nil
 	}
 	return c.maintenance.Admit(o.Name)
+}
+
+// isServedBelowFloor reports whether an operation only describes this process or the other nodes.
+func isServedBelowFloor(o *operation.Operation) bool {
+	return slices.Contains([]wire.Method{
+		wire.MethodNode, wire.MethodServices, wire.MethodSettings, wire.MethodLog, wire.MethodClusterStatus,
+	}, o.Method)
 }
 
 func (c cluster) Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error) {

@@ -87,6 +87,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Disk: r.disk,
 		Everywhere: changesAccess, IsReplica: p.IsReplica, ClockKnown: r.clock.(*clustertime.Clock).Known,
 		MaxLag: r.cfg.Cluster.Peer.DeadAfter, OnLagChange: r.clientPort.AnnounceStatus, SuccessorRank: p.SuccessorRank,
+		FirstVersion: p.FirstVersion,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
@@ -183,6 +184,9 @@ func (r *replication) ready(ctx context.Context) error {
 	}
 	if leader, _ := r.raft.Leader(); leader == "" {
 		return errs.New(errs.NoLeader, "no leader: writes and linearizable reads wait for an election; stale reads still work")
+	}
+	if r.machine.IsBelowFloor() { // the peers have reported any data that is too old, so this state is empty
+		return errs.New(errs.Unavailable, "this node has not applied the first entry of its cluster yet")
 	}
 	return nil
 }

@@ -207,7 +207,14 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 // natsCluster gives the NATS listener the membership, from which it builds its routes.
 type natsCluster struct{ *node }
 
-func (c natsCluster) ID() string                { return c.peers.ClusterID() }
+// ID is empty below the floor. The embedded server then stays off, and takes over no stream from the nodes of an older release.
+func (c natsCluster) ID() string {
+	if c.machine.IsBelowFloor() {
+		return ""
+	}
+	return c.peers.ClusterID()
+}
+
 func (c natsCluster) WasRemoved(id string) bool { return c.peers.WasRemoved(id) }
 
 // Members gives a read replica its role even while it leaves or catches up.

@@ -64,7 +64,7 @@ func (w siteWiring) suspendGRPC(mode state.SiteMode) {
 
 // admitListener rejects new work on the listeners that have no gate.
 func (n *node) admitListener() error {
-	if err := n.site.CheckServing(); err != nil {
+	if err := n.checkServing(); err != nil {
 		return err
 	}
 	return n.maintenance.AdmitListener()
@@ -73,6 +73,14 @@ func (n *node) admitListener() error {
 // checkCurrent returns an error if this node no longer learns of changes, so that even its stale reads must end.
 func (n *node) checkCurrent() error {
 	if err := n.checkNotRemoved(); err != nil {
+		return err
+	}
+	return n.checkServing()
+}
+
+// checkServing returns an error while the data is too old to serve, and after a handover.
+func (n *node) checkServing() error {
+	if err := n.machine.CheckFloor(); err != nil {
 		return err
 	}
 	return n.site.CheckServing()

@@ -47,6 +47,9 @@ func (s *storage) openDir(context.Context) (err error) {
 	if s.dir, err = datadir.Open(s.cfg.Node.DataDir, s.isCluster()); err != nil {
 		return err
 	}
+	if err := s.dir.CheckUpgrade(&s.cfg); err != nil {
+		return err
+	}
 
 	reserve := s.cfg.Cluster.Raft.DiskReserveBytes
 	if _, total, err := disk.Space(s.dir.Path); err == nil && !s.isCluster() && reserve == raftnode.DefaultConfig().DiskReserveBytes {

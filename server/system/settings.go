@@ -25,11 +25,6 @@ func (s *Service) ListSettings(context.Context, *api.NodeRequest) (*api.Settings
 
 // Invite returns an invitation with the command that joins a new node to this cluster.
 func (s *Service) Invite(ctx context.Context, req *api.InviteRequest) (*api.Invitation, error) {
-	if req.Replica {
-		if err := peer.CheckReplicasSupported(ctx, s.Replica); err != nil {
-			return nil, err
-		}
-	}
 	if !s.Insecure() {
 		out, err := s.Cluster.Invite(ctx, *req)
 		if err != nil {

@@ -19,16 +19,11 @@ import (
 // forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
 // request, and forwards it to the leader.
 func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.attached.Replica == nil || !s.formation.formed.Load() || (req.Replica && s.ClusterID() == "") { // a new cluster gets its version before its ID
+	if s.attached.Replica == nil || !s.formation.formed.Load() {
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {
 		return joinResponse{}, err
-	}
-	if req.Replica {
-		if err := CheckReplicasSupported(ctx, s.attached.Replica); err != nil {
-			return joinResponse{}, err
-		}
 	}
 	out, _, err := onLeader(ctx, s.cluster, methodJoin, req, s.joinAsLeader)
 	return out, err

@@ -142,6 +142,8 @@ type Store interface {
 	CheckedContent(ctx context.Context, index uint64) (state.ContentHash, error)
 	// Distrust makes the services' reads fail with the given error. Nil allows reads again.
 	Distrust(why error)
+	// CheckFloor returns an error while the data is too old to serve.
+	CheckFloor() error
 	Sizes() (file, inUse int64)
 	// ChainAt returns the running hash of all changes up to index. ok is false if the index is too old or
 	// not applied yet.

@@ -310,7 +310,7 @@ func (f *formation) joinAt(addr string) (joinResponse, error) {
 	defer cancel()
 	var out joinResponse
 
-	c, member, err := f.dialAddress(ctx, addr, "", handshake.Guest)
+	c, _, err := f.dialAddress(ctx, addr, "", handshake.Guest)
 	if err != nil {
 		return out, err
 	}
@@ -319,9 +319,6 @@ func (f *formation) joinAt(addr string) (joinResponse, error) {
 		return out, err
 	}
 	defer conn.Close()
-	if f.cfg.Replica && member.Version < clusterversion.ReadReplicas { // it would admit a voter
-		return out, errReplicasTooNew(member.Version)
-	}
 
 	h := f.hello("")
 	req, err := json.Marshal(joinRequest{

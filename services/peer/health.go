@@ -20,7 +20,7 @@ type peerHealth struct {
 	reportedAt   time.Time
 	machineClock clustertime.Offset // of report.Now
 	clusterTime  clustertime.Offset // of report.ClusterTime
-	rejection    *handshake.Verdict // set while the node rejects our connections
+	rejection    *handshake.Verdict // set while the node rejects our connections, or is too old for them
 	alive        bool               // as of the last ping, for logging changes
 	aliveKnown   bool               // alive has been set
 	pinging      bool
@@ -65,7 +65,7 @@ func (h *health) get(id string) (out peerHealth) {
 	return out
 }
 
-// rejectionMessage returns the reason for which another node currently rejects this one, or "". Of
+// rejectionMessage returns the reason for which this node cannot connect to another one, or "". Of
 // several, it returns the first in sort order.
 func (h *health) rejectionMessage() string {
 	h.mu.Lock()
@@ -104,7 +104,6 @@ func (h *health) awaitsFirstStart(id string) bool {
 }
 
 func (h *health) recordReport(id string, r api.Report, roundTrip time.Duration) {
-	r.Now = cmp.Or(r.Now, h.time.Now()) // older versions do not send their time
 	h.update(id, func(n *peerHealth) {
 		n.report = &r
 		n.reportedAt = h.clock.Now()

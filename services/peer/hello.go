@@ -110,6 +110,9 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 	}
 
 	if !r.ByPeer {
+		if v.Reason == handshake.BelowFloor { // this node is the one that cannot serve
+			s.health.update(r.Peer.NodeID, func(n *peerHealth) { n.rejection = &v })
+		}
 		if s.logLimit.allow("we " + key) {
 			s.log.Warn("rejected a connection with a node", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 		}
@@ -138,6 +141,7 @@ var reasonLabels = map[handshake.Reason]string{
 	handshake.IncarnationMismatch: "incarnation",
 	handshake.ClusterMismatch:     "cluster_id",
 	handshake.TooOld:              "version",
+	handshake.BelowFloor:          "version",
 	handshake.NotMember:           "not_a_member",
 	handshake.WrongNode:           "wrong_node",
 	handshake.PeersDiffer:         "peers_differ",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
@@ -112,6 +113,10 @@ func (c *peerChecker) checkHello(h handshake.Hello) handshake.Verdict {
 		return reject(handshake.TooOld, errs.VersionTooOld,
 			"node %s supports cluster version %d, but the cluster is already at version %d; upgrade the node",
 			h.NodeID, h.Version, c.table.ClusterVersion)
+	case h.Version < clusterversion.Floor:
+		return reject(handshake.BelowFloor, errs.VersionTooOld,
+			"node %s supports only cluster version %d, and node %s needs at least %d: %s",
+			h.NodeID, h.Version, c.self.NodeID, clusterversion.Floor, clusterversion.UpgradeAdvice())
 	}
 	return handshake.Verdict{}
 }

@@ -141,10 +141,6 @@ func (r *reconciler) initCluster(ctx context.Context) error {
 	}
 
 	slices.SortFunc(members, func(a, b table.Member) int { return cmp.Compare(a.ID, b.ID) })
-	// The version comes first, so that a new cluster has all features as soon as it is ready.
-	if err := r.upgrader.raiseVersion(ctx, members); err != nil {
-		return err
-	}
 	err := r.cluster.propose(ctx, table.Init(cluster, members))
 	if err == nil {
 		r.log.Info("cluster ID assigned", "cluster", cluster, "members", len(members))

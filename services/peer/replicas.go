@@ -21,20 +21,6 @@ func (s *Service) IsReplica(id string) bool {
 	return s.roster.isReplica(id)
 }
 
-// CheckReplicasSupported returns version_too_old until all nodes support read replicas. It must precede a request
-// to the leader, because an older leader would ignore the role and admit a voter.
-func CheckReplicasSupported(ctx context.Context, r replica.Viewer) error {
-	version, err := replica.Read(ctx, r, replica.Linearizable, (*state.View).ClusterVersion)
-	if err == nil && version < clusterversion.ReadReplicas {
-		return errReplicasTooNew(version)
-	}
-	return err
-}
-
-func errReplicasTooNew(version uint32) error {
-	return state.ErrVersionTooOld("read replicas", clusterversion.ReadReplicas, version)
-}
-
 // stopIfRotationMissed stops a read replica if dialErr shows that it shares no CA with the voter id any more.
 // It cannot learn the new CA from nodes that it cannot authenticate.
 func (s *Service) stopIfRotationMissed(id string, dialErr error) {

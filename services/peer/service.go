@@ -255,9 +255,7 @@ func (s *Service) Attach(attached Attached) {
 // Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
 // any fatal error.
 func (s *Service) Start(context.Context) error {
-	isEmpty := s.roster.refresh().Revision == 0
-	s.upgrader.isFounder.Store(isEmpty && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
-	if v := s.roster.current().ClusterVersion; v > s.deps.Version {
+	if v := s.roster.refresh().ClusterVersion; v > s.deps.Version {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)
 	}

@@ -44,6 +44,9 @@ func (s *Service) notReadyReason() string {
 	} else if s.IsBehind() {
 		return s.behindReason()
 	}
+	if err := s.attached.Store.CheckFloor(); err != nil {
+		return errs.From(err).Message
+	}
 	return ""
 }
 

@@ -3,8 +3,8 @@ package peer
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
@@ -21,28 +21,38 @@ type upgrader struct {
 	health   *health
 	pinger   *pinger
 
-	supported uint32      // the newest version that this binary supports
-	isFounder atomic.Bool // this process started without data, as an initial node
+	supported uint32 // the newest version that this binary supports
+}
+
+// FirstVersion returns the version with which a new cluster begins: the newest that all its initial nodes support.
+// It has no previous binary to return to, so it does not wait for Finalize.
+func (s *Service) FirstVersion() uint32 {
+	version := s.deps.Version
+	for _, server := range s.attached.Raft.Servers() {
+		if server.ID == s.nodeID {
+			continue
+		}
+		hello := s.health.get(server.ID).hello
+		if hello == nil {
+			return clusterversion.Floor
+		}
+		version = min(version, hello.Version)
+	}
+	return version
 }
 
 // raiseVersion proposes the newest cluster version that the members support, unless one of them waits for Finalize.
 func (u *upgrader) raiseVersion(ctx context.Context, members []table.Member) error {
 	ids, version := u.candidates(members)
-	current := u.roster.refreshIfChanged().ClusterVersion
-	if len(ids) == 0 || version <= current {
+	if len(ids) == 0 || version <= u.roster.refreshIfChanged().ClusterVersion || u.awaitsFinalize(ids) {
 		return nil
 	}
 
-	// A new cluster has no previous binary to return to.
-	if isNew := u.isFounder.Load() && current == 1; !isNew {
-		if u.awaitsFinalize(ids) {
-			return nil
-		}
-		// The pings may reveal that a node has just restarted with auto_upgrade off.
-		if err := u.confirmSupport(ctx, ids, version); err != nil || u.awaitsFinalize(ids) {
-			return err
-		}
+	// The pings may reveal that a node has just restarted with auto_upgrade off.
+	if err := u.confirmSupport(ctx, ids, version); err != nil || u.awaitsFinalize(ids) {
+		return err
 	}
+
 	u.log.Info("upgrading the cluster version", "version", version)
 	return u.cluster.propose(ctx, state.SetClusterVersion(version))
 }

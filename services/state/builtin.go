@@ -17,12 +17,14 @@ import (
 // MaxClusterVersion is the newest cluster version that this binary supports.
 const MaxClusterVersion uint32 = clusterversion.Latest
 
+const systemTableName = "system"
+
 var keyClusterVersion = []byte("cluster_version")
 
 // registerBuiltins declares the tables and commands of this package.
 func registerBuiltins(r *Registry) {
 	r.Table(tableSessions, "sessions")
-	r.Table(tableSystem, "system")
+	r.Table(tableSystem, systemTableName)
 	r.Handle(KindOpenSession, "session.open", 1, openSession)
 	r.Handle(KindExpireSessions, "session.expire", 1, expireSessions)
 	r.Handle(KindCloseSession, "session.close", 1, closeSession)
@@ -174,19 +176,24 @@ func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {
 			v, MaxClusterVersion)
 	}
 
+	tx.raiseVersion(v, cmd.Payload)
+	return nil, nil
+}
+
+// raiseVersion stores the row of a higher cluster version v, and runs the upgrade hooks on the way to it.
+func (tx *Tx) raiseVersion(v uint32, row []byte) {
 	note := Note{Kind: "system", Name: []byte("version"), Action: Changed, Detail: fmt.Sprintf("%d to %d", tx.m.version, v)}
 	if tx.Revision() == 0 {
 		note = Note{} // setting the initial version of an empty state is not an upgrade
 	}
 	tx.Note(note)
-	tx.Put(tableSystem, keyClusterVersion, cmd.Payload)
+	tx.Put(tableSystem, keyClusterVersion, row)
 	for _, hook := range tx.m.reg.upgradeHooks {
 		if tx.m.version < hook.version && hook.version <= v {
 			hook.run(tx)
 		}
 	}
 	tx.m.version = v
-	return nil, nil
 }
 
 // clusterVersion returns the stored cluster version. A new state is at version 1.

@@ -21,8 +21,6 @@ type Restoration struct {
 	// Revision is the store revision of the restored state. The Restored command skips far enough ahead
 	// of it to exceed every revision of the lost state.
 	Revision uint64
-	// ClusterVersion is that of the backup. A hold may have raised the state's.
-	ClusterVersion uint32
 	// Warnings collects the calls of Warnf, unless it is nil.
 	Warnings *[]string
 	// Counters collects the calls of ReportCounter, unless it is nil.
@@ -42,6 +40,8 @@ type Restoration struct {
 	Copies *[]Copy
 	// Replaces is the original of a promoted standby, and otherwise zero. It joins the state's Lineage.
 	Replaces Predecessor
+
+	minVersion uint32 // the cluster version to which an older state is raised before the hooks run
 }
 
 // Copy is a state of another cluster than the restored one.
@@ -140,27 +140,21 @@ func Restored(taken time.Time, skip uint64) command.Command {
 }
 
 // FinishRestore applies Restored as the next entry of a state that no replica uses, and returns the new store
-// revision. The hooks get r, whose Revision and ClusterVersion it fills in.
+// revision. The hooks get r, whose Revision it fills in. A state below clusterversion.Floor is raised to that first.
 func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, err error) {
-	cmds := []command.Command{Restored(r.Taken, skip)}
-	r.ClusterVersion = m.appliedVersion.Load()
-	if r.Held && r.ClusterVersion < clusterversion.Sites { // an older binary would ignore the hold
-		cmds = []command.Command{SetClusterVersion(clusterversion.Sites), cmds[0]}
-	}
-	for i := range cmds {
-		cmds[i].Time, cmds[i].Actor = r.Now.UnixNano(), "internal:restore"
-	}
+	cmd := Restored(r.Taken, skip)
+	cmd.Time, cmd.Actor = r.Now.UnixNano(), "internal:restore"
+	r.minVersion = clusterversion.Floor
 
 	m.SetConfiguration(0, nil) // clears the Raft configuration; persisted with the entry
 	m.restoration = r
 	index, _ := m.Applied()
-	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, cmds))
+	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, []command.Command{cmd}))
 	m.restoration = Restoration{}
 	if err != nil {
 		return 0, err
 	}
-	restored := results[len(results)-1]
-	return restored.Revision, restored.Err
+	return results[0].Revision, results[0].Err
 }
 
 // keySkipped has two numbers for each restore: the revision of its backup, and the last one that it skipped.
@@ -201,6 +195,10 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	})
 	r := new(m.restoration)
 	r.Taken, r.Now, r.Revision = time.Unix(0, int64(taken)).UTC(), time.Unix(0, tx.Time()).UTC(), m.meta.revision
+	if !tx.AtLeastVersion(r.minVersion) {
+		tx.raiseVersion(r.minVersion, SetClusterVersion(r.minVersion).Payload)
+	}
+
 	m.meta.revision += skip
 	if skip > 0 && tx.AtLeastVersion(clusterversion.Sites) {
 		skipped, _ := tx.Get(tableSystem, keySkipped)

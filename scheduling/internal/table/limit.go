@@ -110,17 +110,10 @@ func updateLimitUses(tx *state.Tx, job uint32, old, rules *Rules) {
 	}
 }
 
-// registerLimitUses declares LimitUses, which is empty below clusterversion.LimitsInUse. It is filled when the jobs
-// of an earlier version reach that one, by an upgrade or by a restore.
+// registerLimitUses declares LimitUses, which is empty below clusterversion.LimitsInUse. The upgrade fills it.
 func registerLimitUses(reg *state.Registry) {
 	reg.Table(LimitUses, "jobs_limit_uses")
 	reg.OnUpgrade(clusterversion.LimitsInUse, fillLimitUses)
-	reg.OnRestored(func(tx *state.Tx, r *state.Restoration) error {
-		if r.ClusterVersion < clusterversion.LimitsInUse && tx.AtLeastVersion(clusterversion.LimitsInUse) {
-			fillLimitUses(tx)
-		}
-		return nil
-	})
 }
 
 func fillLimitUses(tx *state.Tx) {

@@ -7,6 +7,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -58,7 +59,8 @@ type Options struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer // optional
 	Config  Config
-	// ManualUpgrade leaves existing data at its cluster version, until a command raises that.
+	// ManualUpgrade leaves existing data at its cluster version, until a command raises that. Data below
+	// clusterversion.Floor is raised in any case.
 	ManualUpgrade bool
 
 	// Disk is the account of DataDir, whose free space is measured at each DiskCheckInterval. It may be nil.
@@ -95,14 +97,17 @@ func New(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	applied, _ := opts.Machine.Applied()
+	if err := raiseFromBelowFloor(opts.Machine, opts.Clock); err != nil {
+		return nil, err
+	}
+
 	r := &Replica{
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
 		queue: group.New(group.Options{
 			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1,
 			Service: opts.Machine.ServiceOf, IsHousekeeping: opts.Machine.IsHousekeeping, Feeds: opts.Machine.Feeds,
 		}),
-		metrics: m, keepsVersion: opts.ManualUpgrade && applied > 0,
+		metrics: m, keepsVersion: opts.ManualUpgrade,
 		stopped: make(chan struct{}), failed: make(chan struct{}),
 	}
 
@@ -119,6 +124,27 @@ func New(opts Options) (*Replica, error) {
 		})
 	}
 	return r, nil
+}
+
+// raiseFromBelowFloor moves a state that is empty, or too old to serve, to the newest cluster version. That happens
+// before any service reads it.
+func raiseFromBelowFloor(m *state.Machine, c clock.Clock) error {
+	if !m.IsBelowFloor() {
+		return nil
+	}
+	view := m.View()
+	if view == nil {
+		return errs.New(errs.ShuttingDown, "the state machine is closed")
+	}
+	entry := state.RaiseFromBelowFloor(view, state.MaxClusterVersion, c.Now().UnixNano())
+	view.Release()
+
+	index, _ := m.Applied()
+	results, err := m.ApplyEntry(index+1, Term, entry)
+	for _, result := range results {
+		err = cmp.Or(err, result.Err)
+	}
+	return err
 }
 
 // DiskAlarm says which writes are rejected for lack of space.
@@ -149,7 +175,7 @@ func (r *Replica) raiseVersion() {
 	}
 
 	cmd := state.SetClusterVersion(state.MaxClusterVersion)
-	cmd.Time, cmd.Actor = r.clock.Now().UnixNano(), "internal:upgrade"
+	cmd.Time, cmd.Actor = r.clock.Now().UnixNano(), state.UpgradeActor
 	index, _ := r.machine.Applied()
 	results, err := r.machine.ApplyEntry(index+1, Term, command.AppendBatch(nil, []command.Command{cmd}))
 	r.upgraded = err == nil && results[0].Err == nil // watchMachine reports a halted machine

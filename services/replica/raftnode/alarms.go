@@ -40,7 +40,7 @@ func (r *alarmReporter) report() {
 		return
 	}
 
-	// The next measurement repeats the report. A leader of an older release rejects it.
+	// The next measurement repeats the report.
 	_, _, _ = n.callLeader(MethodDiskAlarm, record.AppendBool([]byte{byte(alarm.Level)}, alarm.FileLimit))
 	r.raised = alarm.Level != disk.LevelNormal
 }

@@ -159,8 +159,8 @@ func (n *Node) runLeadership(r *raft.Raft, notify <-chan bool) {
 	}
 }
 
-// lead commits a barrier to bring the state up to date, marks the node as serving, and runs the leader
-// loops until ctx ends.
+// lead commits a barrier to bring the state up to date, raises an old cluster version, marks the node as
+// serving, and runs the leader loops until ctx ends.
 func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	term := r.CurrentTerm()
 	for ctx.Err() == nil {
@@ -184,6 +184,7 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 	if n.clockKnown != nil {
 		wake.Wait(ctx, n.clockKnown)
 	}
+	n.raiseToFloor(ctx, r)
 	if ctx.Err() != nil || r.State() != raft.Leader || r.CurrentTerm() != term {
 		return
 	}

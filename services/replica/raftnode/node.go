@@ -58,6 +58,8 @@ type Options struct {
 	IsReplica func(id string) bool
 	// SuccessorRank orders the voters for a leadership transfer without a target, lowest first. It may be nil.
 	SuccessorRank func(ctx context.Context, id string) int
+	// FirstVersion returns the cluster version with which an empty cluster begins. The default is clusterversion.Floor.
+	FirstVersion func() uint32
 	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
 	ClockKnown <-chan struct{}
 	// MaxLag is the age of the state above which the node is behind. The default is five seconds.
@@ -112,6 +114,7 @@ type Node struct {
 	progress              sync.Map // node ID → the applied index that it last reported
 	replicas              func(id string) bool
 	successorRank         func(ctx context.Context, id string) int
+	firstVersion          func() uint32
 	everywhere            func(command.Kind) bool
 	lagging               sync.Map // node ID → when awaitMembers last gave up on it
 
@@ -152,7 +155,7 @@ func New(opts Options) (*Node, error) {
 		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger, everywhere: opts.Everywhere,
 		hclog: &hclogger{log: opts.Logger}, m: newMetrics(), clockKnown: opts.ClockKnown, replicas: opts.IsReplica,
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
-		successorRank: opts.SuccessorRank, unregister: func() {},
+		successorRank: opts.SuccessorRank, firstVersion: opts.FirstVersion, unregister: func() {},
 	}
 
 	n.queue, n.forward = newQueues(opts.Config, opts.Machine)

@@ -14,7 +14,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/internal/group"
-	"nekoq/services/state"
 )
 
 // errNotAccepted means that a request had no effect and can be retried: there was no leader, or the node
@@ -217,21 +216,15 @@ func (n *Node) proposeOnce(ctx context.Context, cmd *command.Command) (replica.R
 			"node %s is out of disk space and lags behind the others; nothing was written: try another node", n.id).Wrap(storageErr)
 	}
 
-	// The leader may not know yet that this node's disk is nearly full, or may be an older release.
+	// The leader may not know yet that this node's disk is nearly full.
 	marked := replica.IsEssential(ctx)
 	if err := n.space.AdmitMessages(cmd); err != nil && !marked {
 		return replica.Result{}, err
 	}
 
 	res, err := n.forward.Do(ctx, cmd)
-	switch {
-	case !errs.Has(err, errs.StorageFull):
-	case marked: // the rejected attempt wrote nothing
+	if marked && errs.Has(err, errs.StorageFull) { // the rejected attempt wrote nothing
 		return n.forwardEssential(ctx, cmd)
-	case n.machine.SpaceUse(cmd).Class == state.ClassEssential: // an older leader does not know the classes
-		if res, err = n.forwardEssential(ctx, cmd); err == nil {
-			err = n.awaitLocalApply(res.Index)
-		}
 	}
 	return res, err
 }

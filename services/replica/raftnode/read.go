@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -55,15 +56,8 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 	for {
 		err := n.waitUntilCurrent(timeout.ctx, c)
 		if err == nil {
-			v := n.machine.View()
-			if v == nil {
-				return nil, replica.Lag{}, errClosed()
-			}
-			if n.machine.Err() != nil {
-				v.Release()
-				return nil, replica.Lag{}, errClosed()
-			}
-			return v, replica.Lag{Known: true}, nil
+			v, err := n.confirmedView()
+			return v, replica.Lag{Known: err == nil}, err
 		}
 
 		n.startDeferredTimeout(ctx, &timeout)
@@ -74,6 +68,25 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 			return nil, replica.Lag{}, n.readError(ctx, err)
 		}
 	}
+}
+
+// confirmedView returns the view for a read that the leader has confirmed.
+func (n *Node) confirmedView() (*state.View, error) {
+	v := n.machine.View()
+	if v == nil {
+		return nil, errClosed()
+	}
+	if n.machine.Err() != nil {
+		v.Release()
+		return nil, errClosed()
+	}
+
+	// Only a leader of an older release confirms reads below the floor.
+	if version := v.ClusterVersion(); version < clusterversion.Floor {
+		v.Release()
+		return nil, state.ErrBelowFloor(version)
+	}
+	return v, nil
 }
 
 // errClosed returns the error for a read after the state machine was closed.
@@ -201,8 +214,7 @@ func (n *Node) readIndex() (index, term uint64, err error) {
 // recentIndexRequest is the body of MethodReadIndex for a Recent read.
 var recentIndexRequest = []byte{1}
 
-// fetchLinearizableIndex runs one read round on a follower. The request holds this node's term (8 bytes),
-// which older leaders ignore.
+// fetchLinearizableIndex runs one read round on a follower. The request holds this node's term (8 bytes).
 func (n *Node) fetchLinearizableIndex() (uint64, error) {
 	sent := time.Now()
 	index, err := n.fetchReadIndex(binary.BigEndian.AppendUint64(nil, n.raft.Load().CurrentTerm()))
@@ -259,10 +271,11 @@ func (n *Node) indexForFollower(ctx context.Context, req []byte) (uint64, error)
 		return n.leaderIndex(ctx, replica.Recent)
 	}
 
-	if len(req) == 8 {
-		if index, ok := n.confirmWithCaller(string(callingNode(ctx)), binary.BigEndian.Uint64(req)); ok {
-			return index, nil
-		}
+	if len(req) != 8 {
+		return 0, errs.New(errs.ProtocolViolation, "invalid read index request of %d bytes", len(req))
+	}
+	if index, ok := n.confirmWithCaller(string(callingNode(ctx)), binary.BigEndian.Uint64(req)); ok {
+		return index, nil
 	}
 	return n.leaderIndex(ctx, replica.Linearizable)
 }

@@ -55,17 +55,9 @@ func (q *Queue) isOlderThanDefaultLimit(r state.Reader) bool {
 // registerDeliveryLimit keeps the default limit from the queues of a cluster that has never had it, since their
 // applications may retry a message for as long as they need.
 func registerDeliveryLimit(reg *state.Registry) {
-	exemptQueues := func(tx *state.Tx, previousVersion uint32) {
-		if previousVersion == clusterversion.AMQP {
+	reg.OnUpgrade(clusterversion.UnlimitedOldQueues, func(tx *state.Tx) {
+		if tx.ClusterVersion() == clusterversion.AMQP {
 			tx.Put(Numbers, keyLastUnlimited, record.AppendUints(nil, tx.Revision()))
 		}
-	}
-
-	reg.OnUpgrade(clusterversion.UnlimitedOldQueues, func(tx *state.Tx) { exemptQueues(tx, tx.ClusterVersion()) })
-	reg.OnRestored(func(tx *state.Tx, r *state.Restoration) error {
-		if r.ClusterVersion < tx.ClusterVersion() { // the hold has raised it
-			exemptQueues(tx, r.ClusterVersion)
-		}
-		return nil
 	})
 }

@@ -147,6 +147,9 @@ const (
 	StaleDataDir
 	// Busy means that the rejecting node cannot decide yet, or was itself removed. The other node should retry.
 	Busy
+	// BelowFloor means that the node is too old for the rejecting one, although not for their cluster. Unlike TooOld,
+	// it stops no read replica, which may be serving beside other nodes of its release.
+	BelowFloor
 )
 
 // Verdict is one side's decision about the other. The zero Verdict accepts.

@@ -145,7 +145,7 @@ func (d *Door) Start(context.Context) error {
 	d.wg.Go(d.bridges.PublishAdvisories)
 	d.wg.Go(d.bridges.FollowLeader)
 	d.wg.Go(d.bridges.Supervise)
-	d.wg.Go(d.legacy.Run)
+	d.wg.Go(d.mqttImport.Run)
 	d.wg.Go(func() { d.expiry.Run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.clockWatch.Run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.ExpireOnLeader(d.supervisor.eventLogs) })
@@ -261,7 +261,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
 			ID: c.Cid, Address: d.listener.AddressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
-			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
+			Name: c.Name, User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}

@@ -100,9 +100,6 @@ func (s *supervisor) followCluster() {
 
 		now := s.deps.Clock.Now()
 		isMember := s.deps.Cluster.ID() != "" && len(addresses) > 0
-		if routed && s.legacy.NeedsStreams() && s.isConnected() {
-			applied = addresses // see mayReload
-		}
 		if isMember && !routed && !slices.Equal(addresses, applied) {
 			if err := s.loadServerName(); err != nil {
 				s.log.Debug("nats: cannot join the other nodes yet", "error", err)
@@ -117,7 +114,7 @@ func (s *supervisor) followCluster() {
 
 		mayApply := isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait)
 		isDue := mayApply && !slices.Equal(addresses, applied)
-		if isDue && (!routed || s.mayReload()) {
+		if isDue && (!routed || s.replicaServer() != nil) {
 			if !routed {
 				s.mesh.Store(&meshTarget{remotes: len(addresses) - 1, started: now})
 			}
@@ -288,19 +285,7 @@ func (s *supervisor) ownRouteAddr() string {
 
 const peerTimeout = 2 * time.Second
 
-// mayReload reports whether the routes may be reloaded. At a reload, nats-server deletes the retained MQTT
-// messages that were published through it, because it does not know their users. A server that is in contact
-// with a quorum can do without: a new or restarted node dials it.
-func (s *supervisor) mayReload() bool {
-	srv := s.replicaServer()
-	return srv != nil && (!s.legacy.NeedsStreams() || !srv.HasLeader())
-}
 
-// isConnected reports whether the server has a route to every other member.
-func (s *supervisor) isConnected() bool {
-	srv := s.running.CurrentServer()
-	return srv != nil && srv.NumRemotes() >= len(s.deps.Cluster.Members())-1
-}
 
 // reloadRoutes changes the routes of the running server without a restart.
 func (s *supervisor) reloadRoutes(urls []*url.URL) error {

@@ -125,11 +125,6 @@ func (d *Door) MayPublish(user, subject string) bool {
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.
 func (d *Door) SyncsEachWrite() bool { return d.running.CurrentServer().JetStreamConfig().SyncAlways }
 
-// PrivateMQTTPort returns the port on which the embedded server itself listens for MQTT.
-func (d *Door) PrivateMQTTPort() int {
-	vars, _ := d.running.CurrentServer().Varz(nil)
-	return vars.MQTT.Port
-}
 
 // RoutedMessages returns how many messages have reached the bridge through the server.
 func (d *Door) RoutedMessages() uint64 { return d.running.CurrentBridge().Conn.Stats().InMsgs }

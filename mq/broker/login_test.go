@@ -70,27 +70,21 @@ func TestStartingAndStoppingNodesRejectNoValidClient(t *testing.T) {
 // A reload checks every connection again, even one that has sent no credential yet.
 func TestReloadRejectsNoClientBeforeItsLogin(t *testing.T) {
 	t.Parallel()
-	n, mqtt := legacyNode(t, startLegacy(t, 1, server.Deps{}).Leader())
+	n := startNode(t, server.Deps{})
 	n.enableAuth()
 	door := server.Find[*broker.Door](n.app)
 
-	var silent []net.Conn
-	for _, addr := range []string{n.app.NATSAddr().String(), mqtt} {
-		conn, err := net.Dial("tcp", addr)
-		require.NoError(t, err)
-		defer conn.Close()
-		silent = append(silent, conn)
-		wait.For(t, "the server knows the connection", func() bool { return door.ClientAddresses()[conn.LocalAddr().String()] })
-	}
+	silent, err := net.Dial("tcp", n.app.NATSAddr().String())
+	require.NoError(t, err)
+	defer silent.Close()
+	wait.For(t, "the server knows the connection", func() bool { return door.ClientAddresses()[silent.LocalAddr().String()] })
 	require.NoError(t, door.Reload())
 
-	lines := bufio.NewReader(silent[0])
-	_, err := lines.ReadString('\n') // INFO
+	lines := bufio.NewReader(silent)
+	_, err = lines.ReadString('\n') // INFO
 	require.NoError(t, err)
 	rest, _ := io.ReadAll(lines)
 	require.NotContains(t, string(rest), "Authorization Violation")
-	rest, _ = io.ReadAll(silent[1])
-	require.NotContains(t, string(rest), "\x20\x02\x00\x05", "CONNACK: not authorized")
 }
 
 // The race detector finds a reload that reads credentials while they are parsed.

@@ -46,23 +46,26 @@ func (l mqttLink) Resend(stream string, m *nats.Msg) error {
 
 func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.AttachMQTT(listener) }
 
-func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
 
-func (p *parts) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
+func (p *parts) newMQTTImporter(ctx context.Context) *legacymqtt.Importer {
 	return legacymqtt.New(legacymqtt.Deps{
-		Ctx: ctx, Service: p.deps.Service, Auth: p.deps.Auth, Clock: p.deps.Clock, Log: p.deps.Logger,
-		HasListener: p.deps.MQTT.Listen != "" && !p.deps.InProcess, MaxPacketBytes: p.maxMessageBytes(),
-		IsEnforced: p.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
-		Current: func() *legacymqtt.Server {
-			if b := p.running.CurrentBridge(); b != nil {
-				return b.LegacyServer()
-			}
-			return nil
-		},
+		Ctx: ctx, Service: p.deps.Service, Clock: p.deps.Clock, Log: p.deps.Logger,
+		HasListener: p.deps.MQTT.Listen != "" && !p.deps.InProcess, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
+		Current: p.serverForImport,
 		HasUnmoved: func() bool {
 			return p.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(p.deps.Folder, custody.StandaloneDir))
 		},
-		Replicas:   func() int { return replicasFor(p.deps.Cluster) },
-		AwaitHolds: func() { p.holds.Wait(ctx.Done(), []byte(">")) },
 	})
+}
+
+// serverForImport returns nil while no server runs.
+func (p *parts) serverForImport() *legacymqtt.Server {
+	b := p.running.CurrentBridge()
+	if b == nil {
+		return nil
+	}
+	return &legacymqtt.Server{
+		Server: b.Server, JetStream: b.JetStream, Ctx: b.Context(), Importer: p.mqttImport,
+		IsMoving: func() bool { return embedded.IsAnnounced(b.Server, embedded.MovingMQTT) },
+	}
 }

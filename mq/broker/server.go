@@ -34,7 +34,6 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	if err := s.preparePorts(len(routes) > 0); err != nil {
 		return err
 	}
-	s.servesMQTT = s.legacy.IsServing()
 	o, err := s.options(routes)
 	if err != nil {
 		return err
@@ -54,7 +53,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 
 	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&embedded.Logger{Log: s.log, Started: time.Now(), OnError: s.health.suspect, Disconnect: s.access.Disconnect, Fail: func(err error) {
+	srv.SetLoggerV2(&embedded.Logger{Log: s.log, Started: time.Now(), OnError: s.health.suspect, Fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:
@@ -188,18 +187,11 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		// Other sites' pages must not reach a listener that may need no authentication.
 		o.Websocket.SameOrigin = len(s.deps.WebSocket.Origins) == 0
 	}
-	if s.servesMQTT {
-		o.MQTT.Host, o.MQTT.Port = embedded.Loopback, -1 // only to enable MQTT; clients arrive through legacymqtt
-		o.JetStreamRequestQueueLimit = maxQueuedRequests
-	}
 	return o, nil
 }
 
 const (
 	maxHeaderBytes = 64 << 10 // allowed in addition to Deps.MaxPayload
-	// maxQueuedRequests replaces the server's 10,000, at which it drops all waiting JetStream requests. An MQTT
-	// subscription makes one for each retained message.
-	maxQueuedRequests = 1 << 20
 	// routePingInterval is how often nodes ping each other. A node that misses two pings gets no more
 	// messages, so that clients' requests do not wait for it in vain.
 	routePingInterval = 2 * time.Second

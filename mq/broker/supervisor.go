@@ -30,7 +30,6 @@ type supervisor struct {
 	listener *filter.Listener
 	access   *clientauth.Control
 	bridges  *bridge.Keeper
-	legacy   *legacymqtt.Hooks
 
 	monitor     *replicas.Monitor
 	parking     *custody.Parking
@@ -38,7 +37,6 @@ type supervisor struct {
 	stopMove    func() // ends the move into the cluster, if there is one
 	routes      *proxy.Routes
 	routesPort  int  // as advertised
-	servesMQTT  bool // the server has its own MQTT enabled
 	reservedFDs int
 
 	readReplica atomic.Bool // the server runs without JetStream; see voters.go

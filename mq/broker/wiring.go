@@ -47,7 +47,7 @@ type parts struct {
 	expiry     *custody.ExpiryGuard
 	clockWatch *custody.ClockWatch
 	backup     *custody.Backup
-	legacy     *legacymqtt.Hooks
+	mqttImport *legacymqtt.Importer
 	encoder    *protocol.TopicEncoder
 }
 
@@ -66,7 +66,7 @@ func newParts(ctx context.Context, deps Deps, cfg Config, clusterTime clock.Cloc
 	// The parts that serve clients.
 	p.access = p.newAccessControl(ctx)
 	p.listener = p.newListener(ctx, metrics.Throttled)
-	p.legacy = p.newLegacyMQTT(ctx)
+	p.mqttImport = p.newMQTTImporter(ctx)
 	p.logs = p.newEventLogs(ctx)
 	p.bridges = p.newBridgeKeeper(ctx, metrics)
 
@@ -99,7 +99,6 @@ func (p *parts) newAccessControl(ctx context.Context) *clientauth.Control {
 		ByPassword:    p.deps.ByPassword,
 		ByCertificate: p.deps.ByCertificate,
 		OriginOf:      func(c server.ClientAuthentication) filter.Origin { return p.listener.OriginOf(c) },
-		PrepareMQTT:   func(id uint64, user auth.Principal) error { return p.legacy.Prepare(id, user) },
 		SyncState:     p.deps.Service.Streams().CatchUp,
 		IsStopped:     p.isStopped,
 	})
@@ -149,7 +148,6 @@ func (p *parts) newBridgeKeeper(ctx context.Context, metrics *bridge.Metrics) *b
 		Grants:         p.access,
 		Logs:           p.logs,
 		Holds:          p.holds,
-		Legacy:         p.legacy,
 		Limits:         p.deps.Door,
 		Metrics:        metrics,
 		Clock:          p.deps.Clock,
@@ -199,7 +197,6 @@ func (p *parts) newSupervisor(ctx context.Context) *supervisor {
 		listener: p.listener,
 		access:   p.access,
 		bridges:  p.bridges,
-		legacy:   p.legacy,
 		routes:   proxy.NewRoutes(p.running, p.deps.Cluster, p.deps.Logger),
 		failed:   make(chan error, 1),
 		stopMove: func() {},

@@ -52,9 +52,6 @@ func (s *Service) expireSessions(ctx context.Context, _ uint64) {
 func (s *Service) sweep(ctx context.Context, from string) (next string, _ error) {
 	abandoned := mqtttable.Abandoned{Lifetime: s.cfg.sessionLifetime()}
 	err := s.read(ctx, replica.Stale, func(view *state.View) error {
-		if view.ClusterVersion() < clusterversion.MQTTExpiry {
-			return nil
-		}
 
 		now := s.now(view)
 		read := 0
@@ -74,7 +71,7 @@ func (s *Service) sweep(ctx context.Context, from string) (next string, _ error)
 		return next, err
 	}
 
-	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx), Abandoned: abandoned}
+	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(), Abandoned: abandoned}
 	_, err = replica.Submit(replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
 	return abandoned.ClientIDs[0], err // the command may have stopped at its budget
 }

@@ -205,9 +205,6 @@ func (c *connection) authorizePublish(m *message) error {
 func (c *connection) authorizeSubscription(s *subscription) error {
 	return c.authorize(func() []auth.Demand {
 		s.granted = toSubscribe(s.filter, c.clientID)
-		if c.listener.service.isTooWideToShare(c.ctx, s.filter) {
-			s.granted = append(s.granted, onOtherSubjects)
-		}
 		return s.granted
 	})
 }
@@ -216,7 +213,7 @@ func (c *connection) authorizeSubscription(s *subscription) error {
 // A subscription from an earlier cluster version stays as it is, because its client may rely on an unfiltered backlog.
 func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqtttable.Coverage {
 	c := sub.conn
-	if !c.listener.isOrdered.Load() || previous == mqtttable.Legacy {
+	if previous == mqtttable.Legacy {
 		return mqtttable.Legacy
 	}
 	if _, isQueue := sub.queue(); isQueue || !s.isEnforced() {
@@ -240,21 +237,6 @@ func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqt
 	return mqtttable.Whole
 }
 
-// isTooWideToShare reports whether a shared subscription reaches beyond one topic while members cannot pass
-// messages on yet. Any but an administrator would be disconnected by each message that it may not read.
-func (s *Service) isTooWideToShare(ctx context.Context, text string) (tooWide bool) {
-	filter, isShared := mqtttopic.CutShare(text)
-	if !isShared {
-		return false
-	}
-
-	_ = s.read(ctx, replica.Stale, func(view *state.View) error { // after a failure, each delivery is still checked
-		topics := topicMap{s.topology()}
-		tooWide = view.ClusterVersion() < clusterversion.MQTTPassOn && !topics.isWithinOne(filter)
-		return nil
-	})
-	return tooWide
-}
 
 // addCaller adds the owner and the will to op.
 func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {

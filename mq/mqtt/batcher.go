@@ -296,7 +296,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 		caller.Guard = s.policy.Guard() // before the checks, which hold as long as it does
 	}
 
-	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits(), Shares: s.shares(b.listener.ctx)}
+	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits(), Shares: s.shares()}
 	batch.Mark = b.listener.bypass.prepare(turns)
 	for i := range turns {
 		batch.Ops = turns[i].appendOps(batch.Ops)

@@ -53,7 +53,7 @@ func (b *bypass) publish(c *connection, p *publish) {
 	after := c.logged.Load()
 	b.deliverAfter(after, p.message, func() { l.live.deliver(p.message, c.backlog) })
 
-	if !l.deps.Standalone && l.isOrdered.Load() {
+	if !l.deps.Standalone {
 		stamp := mqttlink.Stamp{Source: b.source, Mark: b.lastMark.Load(), After: after}
 		p.unlogged.Header.Set(mqttlink.StampHeader, stamp.Header())
 		c.unmarkedTopics.Or(topicBit(p.Topic))
@@ -118,9 +118,6 @@ func (b *bypass) awaitMark(ctx context.Context, mark mqtttable.Mark) {
 
 // prepare keeps a batch from overtaking the earlier messages of its connections, and returns its mark.
 func (b *bypass) prepare(turns []turn) mqtttable.Mark {
-	if !b.listener.isOrdered.Load() {
-		return mqtttable.Mark{}
-	}
 
 	mark := mqtttable.Mark{Source: b.source}
 	for i := range turns {

@@ -66,7 +66,6 @@ type connection struct {
 	expiry        uint32 // of the session
 	rate          *limits.Caller
 	aliases       map[uint32]string // they end with the connection [MQTT-3.3.2-7]
-	loggedTopics  uint64            // a hash set; without marks, messages of QoS 0 keep to the log once their topic has needed it
 	heard         uint64            // the node's position at the latest packet
 	subscriptions map[string]*subscription
 	granted       map[auth.Demand]int // what the subscriptions need

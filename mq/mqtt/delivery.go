@@ -171,8 +171,7 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 	if errs.Has(err, errs.Forbidden) && e.Loan == nil {
 		return skipped
 	}
-	// Where a member cannot decline yet, one that has lost its topic is disconnected, so that another gets the message.
-	if errs.Has(err, errs.Forbidden) && (s.listener.isOrdered.Load() || s.check(onOtherSubjects) == nil) {
+	if errs.Has(err, errs.Forbidden) {
 		return s.passOn(e, droppedForbidden, m.Topic, err)
 	}
 	if err != nil {
@@ -203,10 +202,9 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 
 // passOn handles a message that the client cannot take. It is dropped unless another member can get it.
 func (s *sender) passOn(e *mqtttable.Entry, reason, topic string, cause error) sendResult {
-	l := s.listener
-	mayDecline := e.Loan != nil && l.isOrdered.Load()
+	mayDecline := e.Loan != nil
 	if !mayDecline || !e.CanPassOn(s.view, s.backlog) {
-		l.service.metrics.drop(reason, topic, cause)
+		s.listener.service.metrics.drop(reason, topic, cause)
 	}
 
 	if mayDecline {

@@ -122,7 +122,6 @@ func (l *Listener) awaitLog(ctx context.Context, c *connection) (err error) {
 // readPosition returns the latest position in this node's state.
 func (l *Listener) readPosition(ctx context.Context) (position uint64, _ error) {
 	err := l.service.read(ctx, replica.Stale, func(view *state.View) error {
-		l.noteVersion(view)
 		totals, err := mqtttable.ReadTotals(view)
 		position = totals.Number
 		return err
@@ -130,8 +129,3 @@ func (l *Listener) readPosition(ctx context.Context) (position uint64, _ error) 
 	return position, err
 }
 
-func (l *Listener) noteVersion(view *state.View) {
-	if !l.isOrdered.Load() && view.ClusterVersion() >= clusterversion.MQTTOrder {
-		l.isOrdered.Store(true)
-	}
-}

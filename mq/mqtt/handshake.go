@@ -145,14 +145,10 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 			if err == nil {
 				progress, err = mqtttable.ReadProgress(view)
 			}
-			l.noteVersion(view)
 			old = session.Client
 			op.After = view.Revision()
 			return err
 		})
-		if progress.Open {
-			l.isOpen.Store(true)
-		}
 		if err != nil || progress.Open {
 			return old, err
 		}

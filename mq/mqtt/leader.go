@@ -48,13 +48,9 @@ func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker,
 
 	var now, maintenance, will, availableSince uint64
 	var wills []mqtttable.DueWill
-	var awaitsUpgrade bool
 	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
 		now = s.now(view)
-		awaitsUpgrade = view.ClusterVersion() < clusterversion.RetainedLimit
-		if view.ClusterVersion() >= clusterversion.OutageTimers {
-			availableSince = available.Since(view, now, maxLeaderWait)
-		}
+		availableSince = available.Since(view, now, maxLeaderWait)
 		maintenance, will = mqtttable.NextDue(view)
 		wills, err = mqtttable.ReadDueWills(view, now, background.keys)
 		return err
@@ -64,8 +60,6 @@ func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker,
 	}
 
 	switch next := min(maintenance, will); {
-	case err == nil && next == mqtttable.Never && awaitsUpgrade: // the upgrade sets a timer without an event
-		return leader.WaitAtMost(maxLeaderWait), nil
 	case err != nil || next == mqtttable.Never:
 		return leader.Wait(), err
 	case next > now:
@@ -76,7 +70,7 @@ func (s *Service) leadOnce(ctx context.Context, available *availability.Tracker,
 	if err := s.publishWills(ctx, wills); err != nil || maintenance > now {
 		return leader.Again(), err
 	}
-	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(ctx), AvailableSince: availableSince}
+	maintain := mqtttable.Maintain{Limits: s.cfg.limits(), Shares: s.shares(), AvailableSince: availableSince}
 	_, err = replica.Submit(replica.AsNode(ctx, Name), s.deps.Replica, mqtttable.KindMaintain, record.Encode(&maintain))
 	return leader.Again(), err
 }
@@ -88,7 +82,7 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		return nil
 	}
 
-	batch := mqtttable.Batch{Limits: s.cfg.limits(), Shares: s.shares(ctx)}
+	batch := mqtttable.Batch{Limits: s.cfg.limits(), Shares: s.shares()}
 	messages := make([]*message, len(wills))
 	rejections := make([]error, len(wills))
 	var appends []willAppend

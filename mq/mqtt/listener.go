@@ -81,8 +81,6 @@ type Listener struct {
 	running sync.WaitGroup // the goroutines that end with ctx
 	serving sync.WaitGroup // the accept loop and the connections
 
-	isOpen    atomic.Bool // the state of MQTT has been imported
-	isOrdered atomic.Bool // the cluster version has positions and marks
 
 	mu       sync.Mutex
 	lastID   uint64
@@ -139,10 +137,6 @@ func (l *Listener) accept() {
 
 // Serve serves a connection until it has closed.
 func (l *Listener) Serve(socket net.Conn) {
-	if broker := l.service.bus.link(); broker != nil && l.isLegacy() {
-		broker.ServeLegacy(socket)
-		return
-	}
 
 	c := newConnection(l, socket)
 	if !l.add(c) {
@@ -153,17 +147,6 @@ func (l *Listener) Serve(socket net.Conn) {
 	c.serve()
 }
 
-// isLegacy reports whether the cluster is below the version that serves MQTT from its state.
-func (l *Listener) isLegacy() bool {
-	if l.isOpen.Load() {
-		return false
-	}
-
-	ctx, cancel := context.WithTimeout(l.ctx, connectTimeout)
-	defer cancel()
-	version, err := replica.Read(ctx, l.service.deps.Replica, replica.Linearizable, (*state.View).ClusterVersion)
-	return err == nil && version < clusterversion.MQTT // after a failure, the client is told to retry
-}
 
 func (l *Listener) add(c *connection) bool {
 	l.mu.Lock()

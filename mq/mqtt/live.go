@@ -228,12 +228,11 @@ func (g *members) choose(f *fanOut) (chosen *subscription) {
 func (l *liveSubscriptions) passToGroup(m *message, member *subscription) {
 	var group mqtttable.Backlog
 	err := l.service.read(l.listener.ctx, replica.Stale, func(view *state.View) (err error) {
-		l.listener.noteVersion(view)
 		group, err = mqtttable.ReadGroup(view, member.filter)
 		return err
 	})
 	hasOthers := err == nil && group.Subscriptions > uint64(len(l.groups[member.filter].all))
-	if !hasOthers || !l.listener.isOrdered.Load() {
+	if !hasOthers {
 		l.service.metrics.drop(droppedForbidden, m.Topic, errNoMember)
 		return
 	}

@@ -49,14 +49,13 @@ func (p *pendingTopics) read(s *sender, end, upTo uint64) error {
 		p.last = map[uint64]uint64{}
 	}
 
-	isOrdered := s.listener.isOrdered.Load() // then an entry without a position is older than all that have one
 	var damage error
 	err := mqtttable.ScanEntries(s.view, s.backlog, p.next, end, func(sequence uint64, e *mqtttable.Entry) bool {
 		if e.Position > upTo || len(p.last) == maxPendingTopics {
 			return false
 		}
 
-		if isOrdered && !e.Received && e.Loan == nil {
+		if !e.Received && e.Loan == nil {
 			var m mqtttable.Message
 			m, damage = e.Read(s.view)
 			p.last[xxh3.HashString(m.Topic)] = sequence

@@ -123,16 +123,9 @@ func (c *connection) prepare(r *request) error {
 		return nil
 	}
 
-	if p.qos == 0 {
-		bit := topicBit(p.Topic)
-		if c.loggedTopics&bit == 0 && !s.mustLog(p.message) {
-			p.unlogged = s.bus.unloggedCopy(p.message)
-		}
-		if p.unlogged != nil {
+	if p.qos == 0 && !s.mustLog(p.message) {
+		if p.unlogged = s.bus.unloggedCopy(p.message); p.unlogged != nil {
 			return nil
-		}
-		if !c.listener.isOrdered.Load() {
-			c.loggedTopics |= bit
 		}
 	}
 

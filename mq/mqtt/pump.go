@@ -53,7 +53,6 @@ func (s *sender) run() (err error) {
 	if err != nil || s.row.Client != s.session.Client() {
 		return cmp.Or[error](err, errTakenOver)
 	}
-	s.listener.noteVersion(s.view)
 
 	if !s.waitlist.hasLateScan.Load() {
 		d.superseded = nil

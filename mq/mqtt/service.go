@@ -55,7 +55,6 @@ type Service struct {
 
 	surveyor  *surveyor
 	retainers share.Census
-	hasShares atomic.Bool // the cluster version allows mqtttable.Shares
 }
 
 // New creates the service and registers its leader loop. It must be called before the replica starts.

@@ -150,14 +150,7 @@ func largeUsers(limit int64, holdings map[string]int64) (large []string, ofOther
 }
 
 // shares returns what a command tells the appliers about the limits of the whole cluster.
-func (s *Service) shares(ctx context.Context) mqtttable.Shares {
-	if !s.hasShares.Load() {
-		version, err := replica.Read(ctx, s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-		if err != nil || version < max(clusterversion.RetainedLimit, clusterversion.LimitShares) {
-			return mqtttable.Shares{}
-		}
-		s.hasShares.Store(true)
-	}
+func (s *Service) shares() mqtttable.Shares {
 
 	users := s.surveyor.recent()
 	return mqtttable.Shares{

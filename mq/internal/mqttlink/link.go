@@ -27,9 +27,6 @@ type Broker interface {
 	Resend(stream string, m *nats.Msg) error
 	// Attach passes the WebSocket connections of MQTT clients to l, and lists its clients beside those of NATS.
 	Attach(l Listener)
-	// ServeLegacy serves a connection with nats-server's MQTT, as nodes do below cluster version 4. It returns
-	// when the connection has closed.
-	ServeLegacy(conn net.Conn)
 }
 
 // Listener is the MQTT listener.

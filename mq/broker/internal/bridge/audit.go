@@ -43,9 +43,6 @@ func (s *callServer) auditStreamCall(m *nats.Msg) {
 		return
 	}
 
-	if strings.HasPrefix(stream, "$MQTT_") && call.Client.User == "" {
-		return // the server creates these streams itself
-	}
 
 	auth.Note(s.auth, s.principalOf(call.Client), auth.Demand{
 		Action:   auth.Action(auditVerbs[verb]),

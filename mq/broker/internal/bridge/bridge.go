@@ -44,7 +44,6 @@ type Bridge struct {
 	pulls        *pullServer
 	calls        *callServer
 	out          *responder
-	legacyServer *legacymqtt.Server
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
@@ -75,14 +74,6 @@ func (k *Keeper) Open(srv *server.Server) (*Bridge, error) {
 	}
 
 	b.JetStream, err = embedded.NewJetStream(b.Conn)
-	b.legacyServer = &legacymqtt.Server{
-		Server:    srv,
-		Conn:      b.Conn,
-		JetStream: b.JetStream,
-		Ctx:       b.ctx,
-		Hooks:     b.deps.Legacy,
-		IsMoving:  func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
-	}
 	if err == nil {
 		err = b.subscribe()
 	}
@@ -179,8 +170,8 @@ func (b *Bridge) IsReady() bool { return b.isConnected() && b.caughtUp.Load() }
 // Context returns a context that ends when the bridge has drained.
 func (b *Bridge) Context() context.Context { return b.ctx }
 
-// LegacyServer returns the server as package legacymqtt needs it.
-func (b *Bridge) LegacyServer() *legacymqtt.Server { return b.legacyServer }
+// Context ends when the bridge closes.
+func (b *Bridge) Context() context.Context { return b.ctx }
 
 // AwaitTopic waits until publishes to a new or changed topic are stored in order.
 func (b *Bridge) AwaitTopic(ctx context.Context, name string) { b.intake.awaitTopic(ctx, name) }

@@ -46,10 +46,6 @@ func (b *Bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
 func (b *Bridge) dispatch(topic string, m inbound, wait bool) {
-	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.deps.Service.IsStored(topic) {
-		b.deps.Legacy.WakeRelay()
-		return
-	}
 
 	if b.dropServerResponse(m.Msg) || ((protocol.IsStoredEventCopy(m.Msg) || protocol.IsLoggedMQTTCopy(m.Msg)) && b.deps.Service.IsStored(topic)) {
 		return

@@ -16,7 +16,7 @@ import (
 )
 
 // Messages that the listener has not handed to the bridge (handoff.go) arrive through the server: those of
-// WebSocket clients and of older nodes, and those that have other subscribers too.
+// WebSocket clients, and those that have other subscribers too.
 //
 // The bridges of all nodes subscribe in one queue group, so that exactly one node receives each message
 // for a topic or queue. But nats-server picks a random group member for each message, which would reorder

@@ -48,7 +48,6 @@ type Deps struct {
 	Grants  Grants
 	Logs    ExternalLogs
 	Holds   *replicas.Holds
-	Legacy  *legacymqtt.Hooks
 	Limits  *doors.Door
 	Metrics *Metrics
 	Clock   clock.Clock

@@ -11,8 +11,8 @@ import (
 )
 
 // nats-server sends API responses and stream deliveries to whichever subject a client names, which could
-// belong to a topic that the client may not write. The filter checks that subject, but not on nodes of an
-// older version, nor for existing consumers. A message does not identify its sender, so the bridge
+// belong to a topic that the client may not write. The filter checks that subject, but not
+// for existing consumers. A message does not identify its sender, so the bridge
 // recognizes these messages by their format and does not store them.
 
 // dropServerResponse reports whether m comes from the server and must not be stored in a topic. If so, it

@@ -105,7 +105,7 @@ func (in *intake) awaitTopic(ctx context.Context, name string) {
 }
 
 // requestFollow sends r to a node and waits for the response. It fails immediately if the node has no
-// NATS listener or runs an older release.
+// NATS listener.
 func (in *intake) requestFollow(ctx context.Context, node string, r followRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()

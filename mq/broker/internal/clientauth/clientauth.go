@@ -73,8 +73,6 @@ type Deps struct {
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
 	// OriginOf describes the connection of a client.
 	OriginOf func(server.ClientAuthentication) filter.Origin
-	// PrepareMQTT creates what an MQTT client needs before it is admitted, or rejects the client with errs.Forbidden.
-	PrepareMQTT func(id uint64, p auth.Principal) error
 	// SyncState waits until this node has applied all earlier changes.
 	SyncState func(context.Context) error
 	// IsStopped reports whether clients must get no response, as after a handover.
@@ -94,7 +92,7 @@ type clientState struct {
 
 // applier returns a function that gives the server the client's present grant.
 func (c *clientState) applier() func() {
-	user := &server.User{Username: c.principal.Name, Permissions: c.grant.Permissions(c.origin.MQTT)}
+	user := &server.User{Username: c.principal.Name, Permissions: c.grant.Permissions()}
 	return func() { c.conn.RegisterUser(user) }
 }
 
@@ -213,7 +211,7 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 
 	enforced := a.IsEnforced()
 	admitted := from.Filter != nil && from.Filter.IsAdmitted()
-	if from.PrivatePort || (enforced && (from.BypassesFilter() || admitted)) {
+	if enforced && (from.BypassesFilter() || admitted) {
 		return errReconnect // its next connection is filtered
 	}
 	if a.reloading.Load() {
@@ -236,11 +234,6 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 			return err
 		}
 	}
-	if from.MQTT {
-		if err := a.deps.PrepareMQTT(c.GetID(), p); err != nil {
-			return err
-		}
-	}
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.PolicyVersion()}
 	if enforced {
@@ -248,9 +241,6 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 		client.holder = a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
-	if addr, ok := c.RemoteAddress().(legacymqtt.Addr); ok {
-		addr.Admit(func(subject string) bool { return a.mayPublish(client, subject) })
-	}
 	return nil
 }
 

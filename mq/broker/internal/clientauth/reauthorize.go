@@ -128,7 +128,7 @@ func (a *Control) reauthorize(selected func(*clientState) bool) {
 
 		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
 		// queues. It stays connected unless it subscribes to one of them.
-		if extends := next.Extends(prev); extends || (samePolicy && next.CanReplace(prev) && !client.origin.MQTT) {
+		if extends := next.Extends(prev); extends || (samePolicy && next.CanReplace(prev)) {
 			client.grant = next
 			if f := client.origin.Filter; f != nil {
 				f.ReplaceGrant(next, client.applier())

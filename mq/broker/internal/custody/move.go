@@ -123,7 +123,6 @@ func (m *Mover) openStandalone() (*TemporaryServer, error) {
 	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
 	o.LeafNode = server.LeafNodeOpts{}
 	o.Websocket = server.WebsocketOpts{}
-	o.MQTT = server.MQTTOpts{}
 	return startTemporary(o, m.deps.Log, nats.UserInfo(embedded.InternalUser, m.deps.Secret))
 }
 

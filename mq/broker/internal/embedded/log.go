@@ -28,7 +28,6 @@ type Logger struct {
 	Started time.Time // zero for a temporary server
 
 	OnError    func()              // nil for a temporary server
-	Disconnect func(client uint64) // likewise
 
 	hangups streak // routes that the peer closed
 
@@ -55,12 +54,9 @@ func (l *Logger) Noticef(format string, v ...any) {
 	l.write(level, line)
 }
 
-// Warnf disconnects an MQTT client that has missed retained messages or a subscription, so that it subscribes again.
+// Warnf logs at warning level, unless the line is noise.
 func (l *Logger) Warnf(format string, v ...any) {
 	line := natsserver.ParseLogLine(format, v)
-	if l.Disconnect != nil && legacymqtt.MustResubscribe(line) {
-		go l.Disconnect(line.ID) // the server holds its logging lock
-	}
 
 	level := slog.LevelWarn
 	if l.isNoise(line) {

@@ -86,7 +86,7 @@ func (l *Logs) Set(ctx context.Context, topic *api.Topic) error {
 	defer cancel()
 
 	config := l.configOf(topic)
-	l.takeOverAge(ctx, &config)
+	l.takeOverAge(&config)
 	if config.FirstSeq, err = l.firstPosition(ctx); err != nil {
 		return err
 	}

@@ -22,11 +22,10 @@ import (
 // keepAgeKey is the metadata key that replaces an event log's max_age, which follows each machine's clock.
 const keepAgeKey = "nekoq-keep-age"
 
-// takeOverAge moves max_age into the metadata, and reports whether it did. A leader of an earlier release
-// would ignore it there, and a client may have configured a stream that cannot be scanned or purged.
-func (l *Logs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool {
-	version, _ := replica.Read(ctx, l.deps.Service.Streams(), replica.Stale, (*state.View).ClusterVersion)
-	if c.MaxAge == 0 || l.external != nil || version < clusterversion.ClockSteps || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
+// takeOverAge moves max_age into the metadata, and reports whether it did. It does not if a client has
+// configured a stream that cannot be scanned or purged.
+func (l *Logs) takeOverAge(c *jetstream.StreamConfig) bool {
+	if c.MaxAge == 0 || l.external != nil || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
 		return false
 	}
 
@@ -63,7 +62,7 @@ func (l *Logs) Expire(ctx context.Context, name string) error {
 		return err
 	}
 	info := stream.CachedInfo()
-	if l.takeOverAge(ctx, &info.Config) {
+	if l.takeOverAge(&info.Config) {
 		_, err = current.JetStream.UpdateStream(ctx, info.Config)
 		return err
 	}

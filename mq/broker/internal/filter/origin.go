@@ -14,15 +14,12 @@ type Origin struct {
 	Addr      string               // "" if the connection has no address
 	TLS       *tls.ConnectionState // nil without TLS
 	Filter    *Filter              // nil if the connection is not filtered
-	MQTT      bool
 	InProcess bool
-	// PrivatePort is the server's own MQTT port on loopback. It has no TLS, and admits nobody.
-	PrivatePort bool
 }
 
 // BypassesFilter reports whether a client from outside reaches the server unfiltered, at the
 // server's loopback port for WebSocket.
-func (o *Origin) BypassesFilter() bool { return o.Filter == nil && !o.MQTT && !o.InProcess }
+func (o *Origin) BypassesFilter() bool { return o.Filter == nil && !o.InProcess }
 
 // OriginOf returns the origin of a client on any of the ports.
 func (l *Listener) OriginOf(c server.ClientAuthentication) Origin {
@@ -33,20 +30,15 @@ func (l *Listener) OriginOf(c server.ClientAuthentication) Origin {
 	if addr, ok := remote.(clientAddr); ok {
 		return Origin{Addr: remote.String(), TLS: tlsStateOf(addr.tls), Filter: addr.filter}
 	}
-	if addr, ok := remote.(legacymqtt.Addr); ok {
-		return Origin{Addr: remote.String(), TLS: addr.TLS, MQTT: true}
-	}
 
 	// The address does not reveal the protocol, because a local client of another port may have the same
 	// one as a connection of the proxy.
-	kind := natsserver.KindOf(c)
 	o := Origin{
 		Addr:        remote.String(),
 		TLS:         c.GetTLSConnectionState(),
 		InProcess:   remote.Network() == "pipe",
-		PrivatePort: kind == natsserver.MQTT || kind == natsserver.MQTTWebSocket,
 	}
-	if kind != natsserver.WebSocket {
+	if natsserver.KindOf(c) != natsserver.WebSocket {
 		return o
 	}
 

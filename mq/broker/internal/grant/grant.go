@@ -25,11 +25,8 @@ type Grant struct {
 	Wide bool
 }
 
-// Permissions returns the part of g that the server enforces. MQTT clients have no inboxes and no filter.
-func (g *Grant) Permissions(mqtt bool) *server.Permissions {
-	if g == nil && mqtt { // "#" would get the responses to the broker's own requests
-		return &server.Permissions{Subscribe: &server.SubjectPermission{Deny: []string{protocol.InternalInboxes + ".>"}}}
-	}
+// Permissions returns the part of g that the server enforces.
+func (g *Grant) Permissions() *server.Permissions {
 	if g == nil {
 		return nil
 	}
@@ -39,9 +36,6 @@ func (g *Grant) Permissions(mqtt bool) *server.Permissions {
 		subscribe = *g.Subscribe
 	}
 	group := " " + protocol.WideGroups + "*"
-	if mqtt {
-		group = ""
-	}
 	subscribe.Deny = slices.Concat(subscribe.Deny, g.Unreadable, []string{protocol.DefaultInboxes + ">" + group, protocol.UserInboxes + ">" + group})
 	return &server.Permissions{Publish: g.Publish, Subscribe: &subscribe}
 }

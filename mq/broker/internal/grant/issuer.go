@@ -254,7 +254,7 @@ func (r *subjectRules) addTopic(name string, topic *topology.Topic) {
 
 	write := r.may(auth.Write, "topic", name)
 	r.set(r.publish, write, subjects...)
-	if !write { // the MQTT stream is relayed into topics too
+	if !write { // the import of MQTT relays this stream into topics
 		r.set(r.publish, false /* allowed */, mqttSubjects...)
 	}
 

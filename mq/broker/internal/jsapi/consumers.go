@@ -112,14 +112,7 @@ func (s *stream) checkChange(g *topology.NamedGroup, req *consumerRequest) (unch
 	case def != nil:
 		return false, checkConsumerUpdate(&old, &req.config)
 	}
-
-	// Before cluster version 2, treat a compatible request as a no-op, so that applications can still
-	// start during an upgrade.
-	c := &req.requested
-	limitsAcks := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending
-	limitsPulls := max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
-	needsVersion2 := limitsAcks || limitsPulls || c.HeadersOnly
-	return s.view.ClusterVersion() < clusterversion.StreamSettings && !needsVersion2 && s.consumerAgreesWith(g, c), nil
+	return false, nil
 }
 
 // chooseStart applies the deliver policy of a new consumer.

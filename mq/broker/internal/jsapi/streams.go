@@ -73,8 +73,6 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 		return nil, server.NewJSStreamNameExistError()
 	case s.Stream != nil:
 		err = checkStreamUpdate(&old, &c)
-	case view.ClusterVersion() < clusterversion.StreamSettings && s.agreesWith(&requested) && !slices.ContainsFunc(c.Subjects, s.isForeign):
-		return nil, nil // lets applications start during an upgrade
 	}
 	if err != nil {
 		return nil, err

@@ -20,13 +20,8 @@ import (
 	"nekoq/services/operation"
 )
 
-// nats-server acknowledges an MQTT publish of QoS 1 or 2 once it is stored in an internal stream, which
-// keeps a message until all of its consumers have acknowledged it. The broker has a durable consumer on
-// that stream, and the leader relays its messages into the topics. The bridge ignores the copy that
-// subscribers receive immediately.
-//
-// The stream, subjects and header are internals of nats-server. The tests of package broker fail if a new
-// version changes them.
+// nats-server has acknowledged MQTT publishes of QoS 1 and 2 once they were in an internal stream. A durable consumer
+// of that stream marks those that are not in their topics yet, and the leader relays them there.
 const (
 	mqttStream     = "$MQTT_msgs"
 	MessagesPrefix = "$MQTT.msgs."
@@ -36,65 +31,12 @@ const (
 
 const (
 	relayBatchSize      = 256
-	relayMaxPending     = 10_000           // how many rejected messages may await a retry before they block the rest
-	relayAckWait        = 10 * time.Second // messages fetched by a failed leader are redelivered after this time
 	relayRetryDelay     = time.Second
 	relayLookupInterval = 30 * time.Second // between checks for a missing consumer
 )
 
-// IsInStream reports whether m is the subscribers' copy of an MQTT publish of QoS 1 or 2. A NATS
-// client may republish such a message with its header, and that message is not in the stream. The header
-// size distinguishes the two: clients write a space after the colon, and the server does not.
-func IsInStream(m *nats.Msg, headerBytes int) bool {
-	if headerBytes != len("NATS/1.0\r\n"+mqttHeader+":1\r\n\r\n") || m.Reply != "" {
-		return false
-	}
-	qos := m.Header.Get(mqttHeader)
-	return qos == "1" || qos == "2"
-}
 
-// Prepare runs before an MQTT client is admitted. It ensures that the relay's consumer exists and, if
-// permissions are enforced, claims the client ID.
-func (h *Hooks) Prepare(client uint64, p auth.Principal) error {
-	b := h.Current()
-	if b == nil {
-		return errNotStarted
-	}
-	found, err := b.Server.Connz(&server.ConnzOptions{CID: client})
-	if err != nil || len(found.Conns) == 0 {
-		return err
-	}
 
-	ctx, cancel := context.WithTimeout(b.Ctx, requestTimeout)
-	defer cancel()
-	if err := b.ensureMQTTConsumer(ctx); err != nil || !h.IsEnforced() {
-		return err
-	}
-	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
-}
-
-// ensureMQTTConsumer creates the MQTT stream and the relay's consumer if they are missing. Without a
-// consumer, the stream would acknowledge messages and drop them.
-func (b *Server) ensureMQTTConsumer(ctx context.Context) error {
-	_, err := b.JetStream.Consumer(ctx, mqttStream, mqttConsumer)
-	if b.IsMoving() { // a client would create new streams in their place
-		return errs.New(errs.Unavailable, "the sessions and retained messages of MQTT are being moved into the cluster")
-	}
-	if !isConsumerMissing(err) {
-		return err
-	}
-
-	_, err = b.JetStream.CreateStream(ctx, jetstream.StreamConfig{
-		Name: mqttStream, Subjects: []string{MessagesPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: b.Hooks.Replicas(),
-	})
-	if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-		return err
-	}
-	_, err = b.JetStream.CreateOrUpdateConsumer(ctx, mqttStream, jetstream.ConsumerConfig{
-		Durable: mqttConsumer, DeliverPolicy: jetstream.DeliverNewPolicy, AckWait: relayAckWait, MaxAckPending: relayMaxPending,
-	})
-	return err
-}
 
 // IsStream reports whether a stream holds state of MQTT.
 func IsStream(info *jetstream.StreamInfo) bool {
@@ -108,49 +50,35 @@ func isConsumerMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
 }
 
-// isMQTTFailure reports whether a log line is about an MQTT client, and has the given format and a cause. No
-// client can produce such a line, because its text never gets into a format that has arguments.
-func isMQTTFailure(line natsserver.LogLine, format string) bool {
-	return (line.Kind == natsserver.MQTT || line.Kind == natsserver.MQTTWebSocket) && line.Format == format && line.Cause() != nil
-}
 
-// clientWithoutConsumer reports whether, according to a log line, a client's subscription failed during an
-// election or a change of replicas. Clients take 0x80 as final, but subscribe again when they reconnect.
-func clientWithoutConsumer(line natsserver.LogLine) bool {
-	return isMQTTFailure(line, "Unable to add JetStream consumer for subscription on %q: err=%v") &&
-		(strings.HasPrefix(line.Cause().Error(), "timeout after") ||
-			server.IsNatsErr(line.Cause(), server.JSInsufficientResourcesErr, server.JSClusterNotAvailErr))
-}
 
-// WakeRelay says that a client has published to a topic with QoS 1 or 2.
-func (h *Hooks) WakeRelay() { wake.Notify(h.published) }
 
 // relay runs the relay while this node is the leader, even if only other nodes have an MQTT port.
-func (h *Hooks) relay() {
-	for h.Ctx.Err() == nil {
-		isLeader, changed := h.Service.Leads()
+func (i *Importer) relay() {
+	for i.Ctx.Err() == nil {
+		isLeader, changed := i.Service.Leads()
 		wait := relayLookupInterval
 		if isLeader {
-			if err := h.relayUntil(changed); !isConsumerMissing(err) {
-				h.Log.Debug("nats: the MQTT relay stopped", "error", err)
+			if err := i.relayUntil(changed); !isConsumerMissing(err) {
+				i.Log.Debug("nats: the MQTT relay stopped", "error", err)
 				wait = relayRetryDelay
 			}
 		}
 
-		timer := h.Clock.NewTimer(wait)
+		timer := i.Clock.NewTimer(wait)
 		select {
 		case <-timer.C():
 		case <-changed:
-		case <-h.published:
-		case <-h.Ctx.Done():
+		case <-i.relayWanted:
+		case <-i.Ctx.Done():
 		}
 		timer.Stop()
 	}
 }
 
 // relayUntil reads the consumer until the leadership changes, the bridge closes or JetStream fails.
-func (h *Hooks) relayUntil(changed <-chan struct{}) error {
-	b := h.Current()
+func (i *Importer) relayUntil(changed <-chan struct{}) error {
+	b := i.Current()
 	if b == nil {
 		return errNotStarted
 	}
@@ -224,7 +152,7 @@ func (b *Server) relayBatch(batch []jetstream.Msg) {
 		subject := strings.TrimPrefix(m.Subject(), MessagesPrefix)
 		topic := b.topicOf(subject)
 		if topic == "" && !caughtUp { // this node may be behind, so catch up with a linearizable read
-			if _, err := b.Hooks.Service.ListTopics(b.Ctx, &api.ListTopicsRequest{Page: operation.Page{Limit: 1}}); err != nil {
+			if _, err := b.Importer.Service.ListTopics(b.Ctx, &api.ListTopicsRequest{Page: operation.Page{Limit: 1}}); err != nil {
 				_ = m.NakWithDelay(relayRetryDelay)
 				continue
 			}
@@ -232,7 +160,7 @@ func (b *Server) relayBatch(batch []jetstream.Msg) {
 			caughtUp = true
 		}
 
-		converted := api.NewMessage{ID: id, Headers: b.Hooks.HeadersOf(m.Headers()), Content: api.Content{Data: m.Data()}}
+		converted := api.NewMessage{ID: id, Headers: b.Importer.HeadersOf(m.Headers()), Content: api.Content{Data: m.Data()}}
 		streams.Address(&converted, topic, subject)
 		byTopic[topic] = append(byTopic[topic], relayedMessage{m, converted, meta.NumDelivered})
 	}
@@ -246,7 +174,7 @@ func (b *Server) relayBatch(batch []jetstream.Msg) {
 // has stored or can never store. The rest are redelivered, as are messages whose acknowledgement is lost.
 func (b *Server) relayToTopic(topic string, messages []relayedMessage) {
 	err := b.storeRelayed(topic, messages)
-	if half := len(messages) / 2; half > 0 && b.Hooks.IsRejection(err) {
+	if half := len(messages) / 2; half > 0 && b.Importer.IsRejection(err) {
 		b.relayToTopic(topic, messages[:half])
 		b.relayToTopic(topic, messages[half:])
 		return
@@ -257,7 +185,7 @@ func (b *Server) relayToTopic(topic string, messages []relayedMessage) {
 		case err == nil || errs.Has(err, errs.NotFound):
 			_ = m.Ack()
 		case errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.Forbidden):
-			b.Hooks.Log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
+			b.Importer.Log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
 			_ = m.Ack()
 		default:
 			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetryDelay)
@@ -267,9 +195,9 @@ func (b *Server) relayToTopic(topic string, messages []relayedMessage) {
 
 // storeRelayed publishes messages to a topic. It skips at-most-once topics and event logs, which NATS handles itself.
 func (b *Server) storeRelayed(topic string, messages []relayedMessage) error {
-	if !b.Hooks.Service.IsStored(topic) {
+	if !b.Importer.Service.IsStored(topic) {
 		// This node may be behind, so check again after a linearizable read.
-		if _, err := b.Hooks.Service.GetTopic(b.Ctx, &api.GetTopicRequest{Topic: topic}); err != nil || !b.Hooks.Service.IsStored(topic) {
+		if _, err := b.Importer.Service.GetTopic(b.Ctx, &api.GetTopicRequest{Topic: topic}); err != nil || !b.Importer.Service.IsStored(topic) {
 			return err
 		}
 	}
@@ -278,12 +206,12 @@ func (b *Server) storeRelayed(topic string, messages []relayedMessage) error {
 	for _, m := range messages {
 		req.Messages = append(req.Messages, m.converted)
 	}
-	_, err := b.Hooks.Service.PublishUnconfirmed(b.Ctx, req)
+	_, err := b.Importer.Service.PublishUnconfirmed(b.Ctx, req)
 	return err
 }
 
 // topicOf returns the topic that receives a subject, or "" if there is none.
 func (b *Server) topicOf(subject string) string {
-	topic, _ := b.Hooks.Service.Streams().Topology().TopicOf(subject, "")
+	topic, _ := b.Importer.Service.Streams().Topology().TopicOf(subject, "")
 	return topic
 }

@@ -19,16 +19,11 @@ import (
 	"nekoq/services/replica"
 )
 
-// At cluster version 4, every node closes its MQTT connections. Any of them then closes the streams to new
-// messages, which also stops a node that has not seen the version yet, and imports them. Each command of the
-// import names its position, so a second node that tries gets a conflict, and continues if the first one fails.
+// Any node closes the streams to new messages, and imports them. Each command of the import names its position,
+// so a second node that tries gets a conflict, and continues if the first one fails.
 
-const (
-	// settleTime lets all nodes close their connections, and publish the wills of those.
-	settleTime = 3 * finishTime
-	// problemAfter is how long the import fails before that needs attention. Elections take less.
-	problemAfter = 30 * time.Second
-)
+// problemAfter is how long the import fails before that needs attention. Elections take less.
+const problemAfter = 30 * time.Second
 
 var (
 	errMoving      = errors.New("the streams of MQTT are being moved into the cluster")
@@ -36,114 +31,104 @@ var (
 )
 
 // upgrade returns when the streams are imported and deleted.
-func (h *Hooks) upgrade() {
-	for h.IsServing() {
-		if !sleep.For(h.Ctx, pollInterval) {
-			return
-		}
-	}
-	close(h.closing)
-
+func (i *Importer) upgrade() {
 	delay := backoff.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var last mqtttable.Position
-	closedAt := time.Now()
 	failingSince := time.Now()
 	for {
-		progress, _, err := h.progress(replica.Linearizable)
+		progress, err := i.progress()
 		if err == nil && progress.Position != last { // some node is at work
 			last = progress.Position
 			failingSince = time.Now()
 			err = errNotFinished
 			delay.Reset()
-			sleep.For(h.Ctx, time.Second)
+			sleep.For(i.Ctx, time.Second)
 		}
 		if err == nil {
-			h.imported.Store(progress.Open)
-			err = h.continueUpgrade(progress, closedAt)
+			err = i.continueUpgrade(progress)
 		}
 
-		if err == nil || !sleep.For(h.Ctx, delay.Next()) {
+		if err == nil || !sleep.For(i.Ctx, delay.Next()) {
 			return
 		}
 		isStuck := errors.Is(err, jetstream.ErrStreamNotFound) || time.Since(failingSince) > problemAfter
 		if isStuck && !progress.Open && !errors.Is(err, errNotFinished) && !errs.Has(err, errs.Conflict) {
-			h.report(progress, err)
+			i.report(progress, err)
 		}
 	}
 }
 
 // report stores a new problem. If that fails, the next attempt repeats it.
-func (h *Hooks) report(progress mqtttable.Progress, cause error) {
+func (i *Importer) report(progress mqtttable.Progress, cause error) {
 	problem := fmt.Sprintf("%.500s", cause)
-	if problem != progress.Problem && h.submit(&mqtttable.Import{From: progress.Position, To: progress.Position, Problem: problem}) == nil {
-		h.Log.Error("mqtt: cannot import the sessions and retained messages; will retry", "error", cause)
+	if problem != progress.Problem && i.submit(&mqtttable.Import{From: progress.Position, To: progress.Position, Problem: problem}) == nil {
+		i.Log.Error("mqtt: cannot import the sessions and retained messages; will retry", "error", cause)
 	}
 }
 
-func (h *Hooks) submit(p *mqtttable.Import) error {
-	_, err := replica.Submit(replica.AsNode(h.Ctx, "mqtt"), h.Service.Streams(), mqtttable.KindImport, record.Encode(p))
+func (i *Importer) submit(p *mqtttable.Import) error {
+	_, err := replica.Submit(replica.AsNode(i.Ctx, "mqtt"), i.Service.Streams(), mqtttable.KindImport, record.Encode(p))
 	return err
 }
 
 // continueUpgrade returns nil when nothing is left to do.
-func (h *Hooks) continueUpgrade(progress mqtttable.Progress, closedAt time.Time) error {
-	b := h.Current()
+func (i *Importer) continueUpgrade(progress mqtttable.Progress) error {
+	b := i.Current()
 	switch {
 	case !progress.Open && len(progress.Skipped) == len(api.MQTTStreams): // JetStream need not even run
-		return h.open(progress.Position)
+		return i.open(progress.Position)
 	case b == nil:
 		return errNotStarted
 	case b.IsMoving():
 		return errMoving
 	}
 
-	im := &importer{Server: b, next: mqtttable.Import{From: progress.Position, To: progress.Position}}
-	im.openStreams(progress.Skipped)
+	r := &reader{Server: b, next: mqtttable.Import{From: progress.Position, To: progress.Position}}
+	r.openStreams(progress.Skipped)
 
 	switch isBegun := progress.Position != (mqtttable.Position{}); {
-	case im.err != nil:
-		return im.err
+	case r.err != nil:
+		return r.err
 	case progress.Open && isBegun:
-		return im.deleteStreams()
-	case isBegun || im.hasState():
-		sleep.For(h.Ctx, settleTime-time.Since(closedAt))
-		return cmp.Or(im.run(progress.Skipped), errNotFinished)
+		return r.deleteStreams()
+	case isBegun || r.hasState():
+		return cmp.Or(r.run(progress.Skipped), errNotFinished)
 	case !progress.Open:
-		return h.open(progress.Position)
-	case h.HasUnmoved(): // they may turn up later
+		return i.open(progress.Position)
+	case i.HasUnmoved(): // they may turn up later
 		return errNotFinished
 	}
 	return nil
 }
 
-func (h *Hooks) open(at mqtttable.Position) error {
-	return cmp.Or(h.submit(&mqtttable.Import{From: at, To: at, Open: true}), errNotFinished)
+func (i *Importer) open(at mqtttable.Position) error {
+	return cmp.Or(i.submit(&mqtttable.Import{From: at, To: at, Open: true}), errNotFinished)
 }
 
 // hasState reports whether a client has ever been admitted. The other two streams are created before that.
-func (im *importer) hasState() bool {
-	return cmp.Or(im.streams[sessionsStream], im.streams[retainedStream], im.streams[heldStream], im.streams[releasesStream]) != nil
+func (r *reader) hasState() bool {
+	return cmp.Or(r.streams[sessionsStream], r.streams[retainedStream], r.streams[heldStream], r.streams[releasesStream]) != nil
 }
 
 // openStreams opens the streams of MQTT that exist and are not skipped.
-func (im *importer) openStreams(skipped []string) {
+func (r *reader) openStreams(skipped []string) {
 	timeout := requestTimeout
-	if !im.Server.Server.JetStreamIsCurrent() { // a request without a leader gets no response
-		timeout = 2 * pollInterval
+	if !r.Server.Server.JetStreamIsCurrent() { // a request without a leader gets no response
+		timeout = leaderlessTimeout
 	}
-	ctx, cancel := context.WithTimeout(im.Ctx, timeout)
+	ctx, cancel := context.WithTimeout(r.Ctx, timeout)
 	defer cancel()
 
-	names, err := collect(im.JetStream.StreamNames(ctx))
+	names, err := collect(r.JetStream.StreamNames(ctx))
 	if err != nil {
-		im.err = fmt.Errorf("JetStream does not list its streams: %w", err)
+		r.err = fmt.Errorf("JetStream does not list its streams: %w", err)
 	}
 
-	im.streams = map[string]jetstream.Stream{}
+	r.streams = map[string]jetstream.Stream{}
 	for _, name := range api.MQTTStreams {
-		if im.err == nil && names[name] && !slices.Contains(skipped, name) {
-			im.streams[name], err = im.JetStream.Stream(im.Ctx, name)
-			im.check(name, err)
+		if r.err == nil && names[name] && !slices.Contains(skipped, name) {
+			r.streams[name], err = r.JetStream.Stream(r.Ctx, name)
+			r.check(name, err)
 		}
 	}
 }
@@ -158,13 +143,13 @@ func collect(list jetstream.StreamNameLister) (map[string]bool, error) {
 }
 
 // deleteStreams deletes imported streams. That of the messages stays until the relay has moved them into their topics.
-func (im *importer) deleteStreams() (err error) {
-	for name, stream := range im.streams {
-		if name == mqttStream && !im.isRelayed(stream) {
-			im.Hooks.WakeRelay()
+func (r *reader) deleteStreams() (err error) {
+	for name, stream := range r.streams {
+		if name == mqttStream && !r.isRelayed(stream) {
+			wake.Notify(r.Importer.relayWanted)
 			err = errNotFinished
 		} else {
-			deleteErr := im.JetStream.DeleteStream(im.Ctx, name) // one stream does not hold up the others
+			deleteErr := r.JetStream.DeleteStream(r.Ctx, name) // one stream does not hold up the others
 			err = cmp.Or(err, deleteErr)
 		}
 	}
@@ -172,12 +157,12 @@ func (im *importer) deleteStreams() (err error) {
 }
 
 // isRelayed allows for responses from a replica without a leader, whose stream may lag, and whose NumPending is zero.
-func (im *importer) isRelayed(stream jetstream.Stream) bool {
+func (r *reader) isRelayed(stream jetstream.Stream) bool {
 	info := stream.CachedInfo()
 	if info.Cluster != nil && info.Cluster.Leader == "" {
 		return false
 	}
 
-	relay, err := stream.Consumer(im.Ctx, mqttConsumer)
+	relay, err := stream.Consumer(r.Ctx, mqttConsumer)
 	return info.State.Msgs == 0 || (err == nil && relay.CachedInfo().Delivered.Stream >= info.State.LastSeq && relay.CachedInfo().NumAckPending == 0)
 }

@@ -49,7 +49,6 @@ type evidence struct {
 	roster
 	inventory map[string]table.Stream
 	logs      map[string]bool // the event logs
-	marksLogs bool            // the cluster's version allows table.Stream.IsLog
 	previous  *survey         // nil for the first
 	// earlier has each stream's last sequence of a moment ago. A replica of a busy stream is always a little behind.
 	earlier map[string]uint64
@@ -205,7 +204,7 @@ func (e *evidence) hasGaps(s *survey, name, stream string) bool {
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
 	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: serversOf(c)}
-	row.IsLog = e.marksLogs && e.logs[c.Name]
+	row.IsLog = e.logs[c.Name]
 
 	isNew := row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost)
 	// A copy gets its metadata only at the end of its move, and a client may overwrite it at any time.

@@ -203,8 +203,6 @@ func TestTheStreamOfADeletedEventLogIsNotLostInARestore(t *testing.T) {
 	e := threeNodes("n1", "n2", "n3")
 	e.logs["s"] = true
 	e.place(100, "n1", "n2", "n3")
-	require.False(t, e.only(t).row.IsLog, "an earlier release may read the row")
-	e.marksLogs = true
 	e.inventory["s"] = e.only(t).row
 
 	delete(e.logs, "s")

@@ -220,7 +220,7 @@ func (h *Holds) Rejected(stream, request string) {
 	}
 }
 
-var errNotHeld = errors.New("not all nodes hold the stream's publishes; one may run an earlier release")
+var errNotHeld = errors.New("not all nodes hold the stream's publishes")
 
 func announce(srv *Server, msg hold) error {
 	data, _ := json.Marshal(msg) // strings always encode

@@ -150,7 +150,6 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		if err != nil {
 			return err
 		}
-		e.marksLogs = view.ClusterVersion() >= clusterversion.EventLogRows
 		view.Release()
 		e.store = m.Cluster.ID()
 		e.members = m.Cluster.Members()

@@ -111,10 +111,6 @@ type Config struct {
 	// permissions, and is called for each of them. If it is nil, such a list fails with the code
 	// forbidden, because a program could mistake the hidden items for deleted ones.
 	OnPartialList func(operation string)
-	// OnPart is used if OnPartialList is nil.
-	//
-	// Deprecated: Use OnPartialList.
-	OnPart func(operation string)
 	// Naming configures service discovery.
 	Naming NamingConfig
 }
@@ -129,9 +125,6 @@ func (c *Config) setDefaults() {
 
 	c.Name = cmp.Or(c.Name, "go-client")
 	c.Logger = cmp.Or(c.Logger, noLogger)
-	if c.OnPartialList == nil {
-		c.OnPartialList = c.OnPart
-	}
 	if c.OnUnrouted == nil {
 		c.OnUnrouted = c.newUnroutedLog()
 	}
@@ -199,8 +192,6 @@ type Client struct {
 
 	generatorKinds syncmap.Map // generator name -> idgen.Kind; see Numgen.Packed
 	denialLog      logLimit
-
-	omitConsumerIDUntil atomic.Int64 // Unix time; see MQ.Take
 
 	registrar *registrar
 	lookups   *lookups

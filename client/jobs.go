@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"nekoq/scheduling/api"
-	"nekoq/services/errs"
 )
 
 // JobSpec defines a job. The fields that matter:
@@ -69,10 +68,5 @@ func (j Jobs) GetRun(ctx context.Context, id string) (JobResult, error) {
 func (j Jobs) Run(ctx context.Context, area, name string, params map[string]string) (JobResult, error) {
 	r := api.RunJobRequest{Area: area, Job: name, Params: params}
 	r.Traceparent, r.Tracestate = Traceparent(ctx)
-	run, err := Call(ctx, j.c, &api.RunJob, &r)
-	if r.Traceparent != "" && errs.Has(err, errs.InvalidArgument) { // older servers reject the fields
-		r.Traceparent, r.Tracestate = "", ""
-		run, err = Call(ctx, j.c, &api.RunJob, &r)
-	}
-	return value(run, err)
+	return value(Call(ctx, j.c, &api.RunJob, &r))
 }

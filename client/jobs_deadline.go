@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -18,9 +17,6 @@ var (
 	errLeaseEnding = errors.New("the worker could not renew its lease, so the run may pass to another worker")
 )
 
-// defaultKillGrace is assumed for a server that does not report its setting.
-const defaultKillGrace = 10 * time.Second
-
 // timeoutCheckLead is how long before a run's timeout the worker polls, to learn whether that has changed.
 const timeoutCheckLead = time.Second
 
@@ -30,12 +26,7 @@ func safeLeaseTime(lease time.Duration) time.Duration { return lease - lease/4 }
 
 // stopTime returns the time between the cancellation of a run and its earliest reassignment, less a margin.
 func stopTime(r *api.Registered) time.Duration {
-	return min(time.Duration(r.Lease)/6, killGrace(r)/2)
-}
-
-// killGrace returns how long the server waits for a worker to confirm a cancellation.
-func killGrace(r *api.Registered) time.Duration {
-	return cmp.Or(time.Duration(r.KillGrace), defaultKillGrace)
+	return min(time.Duration(r.Lease)/6, time.Duration(r.KillGrace)/2)
 }
 
 // StopTime returns how long the handler may take to return once its context is canceled. After that, another
@@ -45,8 +36,8 @@ func (r *JobRun) StopTime() time.Duration { return r.session.stopTime }
 // setTimeout cancels the run after the given time, in place of any earlier timeout. The caller holds session.mu.
 func (r *JobRun) setTimeout(left operation.Duration) {
 	r.clearTimeout()
-	if left <= 0 || !r.session.deadlines {
-		return // an older server could not tell this worker of a raised timeout
+	if left <= 0 {
+		return
 	}
 
 	r.timers = append(r.timers, time.AfterFunc(time.Duration(left), func() { r.end(errRunTimedOut) }))

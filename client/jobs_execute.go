@@ -31,7 +31,7 @@ func (s *workSession) execute(ctx, ended context.Context, run *JobRun) {
 		s.finish(run, unreported, err)
 		s.recheck()
 	case ctx.Err() != nil:
-		s.finish(run, outcomeOfError(context.Cause(ctx), s.deadlines), err)
+		s.finish(run, outcomeOfError(context.Cause(ctx)), err)
 	case isShutdownError(s.application, err):
 		s.finish(run, unreported, err)
 	default:
@@ -50,14 +50,14 @@ func (r *JobRun) end(cause error) {
 const unreported = ""
 
 // outcomeOfError returns what to report for a handler that has not succeeded after its context was canceled with
-// cause. deadlines is whether the servers accept the outcome lost.
-func outcomeOfError(cause error, deadlines bool) string {
+// cause.
+func outcomeOfError(cause error) string {
 	switch {
 	case errors.Is(cause, errRunEnded):
 		return api.Killed
 	case errors.Is(cause, errRunTimedOut):
 		return api.TimedOut
-	case errors.Is(cause, errLeaseEnding) && deadlines:
+	case errors.Is(cause, errLeaseEnding):
 		return api.Lost
 	}
 	return unreported

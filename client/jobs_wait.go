@@ -12,7 +12,7 @@ import (
 
 const (
 	runPollWait  = 20 * time.Second
-	runPollPause = 500 * time.Millisecond // after a failure, and between reads that do not wait
+	runPollPause = 500 * time.Millisecond // after a failure
 )
 
 // WaitRun waits until a run has ended, and returns it with its result in Output. A run that has failed is
@@ -26,16 +26,12 @@ func (j Jobs) WaitRun(ctx context.Context, id string) (JobResult, error) {
 		run, err := Call(pollCtx, j.c, &api.GetRun, &req)
 		stop()
 
-		isRejected := errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.UnknownField)
 		switch {
 		case err == nil && run.HasEnded():
 			return *run, nil
-		case err == nil && req.Wait > 0:
+		case err == nil:
 			continue
-		case isRejected && req.Wait > 0: // older servers cannot wait
-			req.Wait = 0
-			continue
-		case err != nil && !errs.From(err).Retryable() && !isTransient(err):
+		case !errs.From(err).Retryable() && !isTransient(err):
 			return JobResult{}, err
 		}
 

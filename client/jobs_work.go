@@ -167,8 +167,6 @@ type workSession struct {
 	application context.Context // the context of Work
 	ended       context.Context // ends when serve returns, and with it the worker's claim on its runs
 
-	traced    bool          // the cluster can send the traces of runs
-	deadlines bool          // the cluster has the features of api.Registered.Deadlines
 	stopTime  time.Duration // see JobRun.StopTime
 	killGrace time.Duration // see JobWorker.Do
 
@@ -207,9 +205,9 @@ func (j Jobs) register(ctx context.Context, w JobWorker, handlers *runHandlers) 
 	}
 
 	s := &workSession{
-		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, traced: r.TraceContext, application: ctx,
+		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), handlers: handlers, application: ctx,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
-		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), killGrace: killGrace(r), deadlines: r.Deadlines,
+		finishedTokens: map[string]uint64{}, stopTime: stopTime(r), killGrace: time.Duration(r.KillGrace),
 	}
 	s.deadlineTimer = time.AfterFunc(s.lease, s.enforceLease)
 	s.extendLease(sent)
@@ -282,7 +280,7 @@ func (s *workSession) serve(ctx context.Context) error {
 // response to a later report.
 func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 	for ctx.Err() == nil {
-		stream, err := Watch(ctx, s.c, &api.Follow, func() *api.WorkerRequest { return &api.WorkerRequest{Worker: s.id, TraceContext: s.traced} })
+		stream, err := Watch(ctx, s.c, &api.Follow, func() *api.WorkerRequest { return &api.WorkerRequest{Worker: s.id, TraceContext: true} })
 		for err == nil {
 			var p *api.Polled
 			if p, err = stream.Next(ctx); err == nil {
@@ -305,7 +303,7 @@ func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 // report sends results, output and progress to the server, which also keeps the remaining runs assigned
 // to this worker. idle is true if nothing is running or left to report.
 func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bool, err error) {
-	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: s.traced, Timeouts: s.deadlines}
+	req := &api.PollRequest{Worker: s.id, Leaving: leaving, TraceContext: true, Timeouts: true}
 
 	// A busy worker reconciles all its runs with the server once a second, not with each result.
 	isRecheck := s.needsRecheck.Swap(false)

@@ -34,9 +34,6 @@ func (p *pool) followLeader() {
 		}
 
 		resp, err := p.fetchServerInfo()
-		if errs.Has(err, errs.Unimplemented) {
-			return // an older server
-		}
 		if err == nil {
 			info = resp
 			p.updateInfo(info)

@@ -106,16 +106,7 @@ func (m MQ) take(ctx context.Context, r TakeMessages) (api.Taken, error) {
 		defer stop()
 	}
 
-	if time.Now().Unix() < m.c.omitConsumerIDUntil.Load() {
-		r.ConsumerID = ""
-	}
-	resp, err := value(Call(ctx, m.c, &api.Take, &r))
-	if r.ConsumerID != "" && errs.Has(err, errs.UnknownField) { // an older server, which may be upgraded soon
-		m.c.omitConsumerIDUntil.Store(time.Now().Add(time.Minute).Unix())
-		r.ConsumerID = ""
-		resp, err = value(Call(ctx, m.c, &api.Take, &r))
-	}
-	return resp, err
+	return value(Call(ctx, m.c, &api.Take, &r))
 }
 
 // Ack acknowledges messages of a queue. It fails if one of them was redelivered to another consumer.

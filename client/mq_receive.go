@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"nekoq/mq/api"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
 )
@@ -14,8 +13,6 @@ import (
 const (
 	// firstTakeIDs is so large that the subscriptions of a process, which share a consumer ID, use different numbers.
 	firstTakeIDs = 1 << 40
-	// olderServerTime is how long a server that rejects take_id is not sent one. It may be upgraded soon.
-	olderServerTime = time.Minute
 	// lastTakeTimeout limits how long a subscription that ends waits to return the messages of its canceled take.
 	lastTakeTimeout = time.Second
 )
@@ -26,9 +23,8 @@ type receiver struct {
 	mq      MQ
 	request TakeMessages // the fields that all takes share
 
-	lastID       uint64
-	unanswered   uint64 // attempts up to lastID
-	omitIDsUntil time.Time
+	lastID     uint64
+	unanswered uint64 // attempts up to lastID
 }
 
 func newReceiver(m MQ, s *Subscription) *receiver {
@@ -44,14 +40,7 @@ func (r *receiver) take(ctx context.Context, limit int) (api.Taken, error) {
 
 	request := r.request
 	request.Max, request.Wait = limit, operation.Duration(receiveWait)
-	if time.Now().After(r.omitIDsUntil) {
-		taken, err := r.sendNumbered(ctx, request)
-		if !errs.Has(err, errs.UnknownField) {
-			return taken, err
-		}
-		r.omitIDsUntil, r.unanswered = time.Now().Add(olderServerTime), 0
-	}
-	return r.mq.take(ctx, request)
+	return r.sendNumbered(ctx, request)
 }
 
 // returnUnanswered ends a subscription whose last take was canceled, perhaps while its response was on the way.

@@ -103,10 +103,6 @@ func (reg *registrar) send(ctx context.Context, instances []Registration, tokens
 		Times: api.Times{UnhealthyAfter: operation.Duration(times.UnhealthyAfter), RemoveAfter: operation.Duration(times.RemoveAfter)},
 	}
 	resp, err := Call(ctx, reg.c, &api.Register, req)
-	if len(tokens) > 0 && errs.Has(err, errs.ProtocolViolation) { // an older server
-		req.Tokens = nil
-		resp, err = Call(ctx, reg.c, &api.Register, req)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -335,10 +331,6 @@ func (reg *registrar) deregisterOrphans(ctx context.Context) {
 func (reg *registrar) deregister(ctx context.Context, client string, key instanceKey) error {
 	req := &api.DeregisterRequest{Area: key.area, Service: key.service, ID: key.id, Client: client}
 	_, err := Call(ctx, reg.c, &api.Deregister, req)
-	if errs.Has(err, errs.UnknownField) { // an older server
-		req.Client = ""
-		_, err = Call(ctx, reg.c, &api.Deregister, req)
-	}
 	return err
 }
 
@@ -444,10 +436,6 @@ func (r *Registered) Report(ctx context.Context, check, status, output string) e
 		Service: r.key.service, Area: r.key.area, ID: r.key.id, Check: check, Status: status, Output: output, Client: r.client,
 	}
 	_, err := Call(ctx, r.reg.c, &api.Report, req)
-	if errs.Has(err, errs.UnknownField) { // an older server
-		req.Client = ""
-		_, err = Call(ctx, r.reg.c, &api.Report, req)
-	}
 	return err
 }
 

@@ -61,17 +61,13 @@ func (p Packages) Upload(ctx context.Context, app api.AppRef, path string) (api.
 }
 
 // Match returns the hash of the app's deployed package if that differs from the described one only in its
-// compression. It returns "" if the described package should be uploaded, as it does for servers that cannot compare.
+// compression. It returns "" if the described package should be uploaded.
 func (p Packages) Match(ctx context.Context, req *api.MatchPackageRequest) (string, error) {
 	match, err := callWithin(ctx, p.c.cfg.Timeout, p.c, &api.MatchPackage, req) // reports a cluster that is down soon
 	if errs.Has(err, errs.DeadlineExceeded) && ctx.Err() == nil {
 		match, err = callWithin(ctx, replicationTimeout, p.c, &api.MatchPackage, req)
 	}
-
-	switch {
-	case errs.Has(err, errs.Unimplemented):
-		return "", nil
-	case err != nil:
+	if err != nil {
 		return "", err
 	}
 	return match.Hash, nil

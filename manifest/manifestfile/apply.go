@@ -72,15 +72,6 @@ func matchIfPermitted(c *client.Client) appfile.MatchFunc {
 
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	applied, err := client.Call(ctx, c, &api.Apply, req)
-	if (req.Check || req.Repository != "" || req.Redeploy) && errs.Has(err, errs.UnknownField) {
-		// An earlier release lacks these fields. There, a check is a dry run that needs the permission to write,
-		// and every apply redeploys.
-		older := *req
-		older.Check = false
-		older.Repository = ""
-		older.Redeploy = false
-		applied, err = client.Call(ctx, c, &api.Apply, &older)
-	}
 	if err != nil {
 		return nil, f.locate(f.values.HideError(err))
 	}

@@ -156,13 +156,13 @@ func (t *Taken) Decode(b []byte) error {
 		m.Data = d.Bytes()
 	}
 
-	for i := 0; i < len(t.Messages) && d.Len() > 0; i++ { // an older node ends the list with the last AMQP message
+	for i := range t.Messages {
 		if properties := d.Bytes(); len(properties) > 0 {
 			t.Messages[i].AMQPProperties = properties
 		}
 	}
 
-	// An older node does not say whether prefetching is safe, so it must not be assumed.
+	// A node of 0.7.0 does not say whether prefetching is safe, so it must not be assumed.
 	t.NoPrefetch = d.Len() == 0 || d.Bool()
 	return readError(&d, "receive response")
 }

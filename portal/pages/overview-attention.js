@@ -47,10 +47,8 @@ export function Attention({notices}) {
 // server says: stored_token_unusable, stored_token_ends, oidc_role_missing, sso_token_ends
 
 /** @param {{notice: Notice, alerts: Alert[]}} props */
-function Item({notice: {code, severity, subject, text, since, remedy, link, runbook}, alerts}) {
-	const sentence = text.endsWith('.') ? text : `${subject}: ${text}.`; // older nodes leave out the subject
-
-	return html`<li><div><${Dot} is=${severity} />${sentence}</div>
+function Item({notice: {code, severity, text, since, remedy, link, runbook}, alerts}) {
+	return html`<li><div><${Dot} is=${severity} />${text}</div>
 		${alerts.slice(0, maxAlertsPerRule).map((alert) => html`<p class="soft">${t`When it fired:`} <a href=${targetLink(alert)}>${alert.text}</a></p>`)}
 		<p class="row"><a href=${link ?? '/portal/cluster'}>${translate(code) === code ? remedy : translate(code)}</a>
 			${runbook && html`<a class="push" href=${manualAddress(runbook)} target="_blank">${t`Runbook`}</a>`}

@@ -245,7 +245,7 @@ func (r *WatchRequest) fields(c *codec) {
 	c.uint(&r.After)
 	c.bytes(&r.Start)
 	c.bytes(&r.End)
-	if hasFrom { // last, because older servers ignore trailing fields
+	if hasFrom {
 		c.uint(&r.From)
 	}
 }

@@ -22,7 +22,6 @@ const MAX_POLL_WAIT = 10_000;
 // by which a server may postpone a renewal.
 const SAFE_LEASE = 3 / 4;
 const TIMEOUT_CHECK_LEAD = 1000; // a poll ends this long before a timeout, which may have changed
-const DEFAULT_KILL_GRACE = "10s"; // older servers do not tell theirs
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
 /** One attempt of a job. */
@@ -110,18 +109,12 @@ export class Worker extends Background {
   /** Until when runs may continue without another poll. */
   #deadline = 0;
   readonly #deadlineAlarm = new Alarm(() => this.#enforceLease());
-  /** Whether the servers accept "timeouts", "timed_out" and "lost". */
-  #serversKnowDeadlines = false;
-  /** Whether the servers accept "trace_context". */
-  #serversKnowTraces = false;
   /** Whether the shutdown's first poll has ended, which asks the servers to assign no more runs. */
   #isDraining = false;
 
   readonly #running = new Set<Execution>();
   /** By run ID: the attempt whose handler has neither returned nor been abandoned, even under an earlier lease. */
   readonly #handling = new Map<string, Execution>();
-  /** The token of each run's lost attempt; see `#finish`. */
-  readonly #unreported = new Map<string, number>();
   /** In order, so that a log precedes its result. */
   readonly #reports: Report[] = [];
   readonly #progress = new Map<Execution, number>();
@@ -140,10 +133,7 @@ export class Worker extends Background {
     const registered = await this.transport.call("scheduling-worker-register", this.#profile, { signal });
     this.#id = registered.worker;
     this.#lease = parseDuration(registered.lease);
-    this.#killGrace = parseDuration(registered.kill_grace ?? DEFAULT_KILL_GRACE);
-    this.#serversKnowDeadlines = registered.deadlines ?? false;
-    this.#serversKnowTraces = registered.trace_context ?? false;
-    this.#unreported.clear();
+    this.#killGrace = parseDuration(registered.kill_grace ?? "0s");
     this.#extendLease(sent);
   }
 
@@ -257,8 +247,8 @@ export class Worker extends Background {
       running: listed.map(({ ref }) => ref),
       wait,
       leaving,
-      timeouts: this.#serversKnowDeadlines || undefined,
-      trace_context: this.#serversKnowTraces || undefined,
+      timeouts: true,
+      trace_context: true,
     };
 
     const sent = performance.now();
@@ -279,7 +269,7 @@ export class Worker extends Background {
       // Checked for each run, as a handler may block the event loop. A later poll has the runs again, if they are still this worker's.
       if (performance.now() >= this.#deadline) return;
       if (!isInTime(assignment, sent)) continue; // the next poll has the run again, unless it is too late
-      if (this.#unreported.get(assignment.run) !== assignment.token) void this.#execute(assignment);
+      void this.#execute(assignment);
     }
   }
 
@@ -307,8 +297,7 @@ export class Worker extends Background {
     };
     this.#running.add(execution);
 
-    // An older server could not tell this worker of a raised timeout.
-    if (timeout && this.#serversKnowDeadlines) setTimeLeft(execution, timeout);
+    if (timeout) setTimeLeft(execution, timeout);
     return execution;
   }
 
@@ -401,12 +390,7 @@ export class Worker extends Background {
   }
 
   #finish(execution: Execution, outcome: Report["outcome"], output: string): void {
-    if (outcome === "lost" && !this.#serversKnowDeadlines) {
-      // An older server counts the attempt as lost once its redeliveries have been ignored.
-      this.#unreported.set(execution.ref.run, execution.ref.token);
-    } else {
-      this.#enqueue({ execution, text: clip(output, MAX_RESULT_BYTES), outcome });
-    }
+    this.#enqueue({ execution, text: clip(output, MAX_RESULT_BYTES), outcome });
   }
 
   /** A result without a JSON form must not fail work that was done. */

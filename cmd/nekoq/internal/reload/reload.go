@@ -21,7 +21,7 @@ import (
 // Func reloads the settings, and returns the keys of the changed ones that need a restart.
 type Func func() (restart []string, err error)
 
-// ErrNotListening means that the process takes only SIGHUP, as an earlier release does.
+// ErrNotListening means that the process takes only SIGHUP.
 var ErrNotListening = errors.New("the process does not listen for reloads")
 
 const (

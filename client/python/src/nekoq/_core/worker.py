@@ -86,8 +86,7 @@ class Run:
         self._stopped_as: str | None = None  # "timed_out" or "lost", by this worker's clock
         self._deadline = math.inf
         self._abandon_at = math.inf
-        # An older server could not tell the worker of a raised timeout.
-        if worker._servers_know_deadlines and assignment.get("timeout"):
+        if assignment.get("timeout"):
             self._set_timeout(assignment["timeout"])
         self._dropped = 0
 
@@ -164,14 +163,11 @@ class Worker(Background):
         self._lease = 0.0
         self._renewed_at = 0.0  # when the last request was sent that has renewed the lease
         self._kill_grace = 0.0
-        self._servers_know_deadlines = False  # they accept "timeouts", "timed_out" and "lost"
-        self._servers_know_traces = False
 
         self._is_draining = False  # the shutdown's first poll has ended
 
         self._running: set[Run] = set()
         self._handling: dict[str, Run] = {}  # in a handler, even from an expired lease; by ID
-        self._unreported: set[tuple[str, int]] = set()  # lost attempts; see _finish
         self._reports: deque[_Report] = deque()  # in order, so that a log precedes its result
         self._pending_chars = 0
         self._progress: dict[Run, int] = {}
@@ -190,9 +186,6 @@ class Worker(Background):
         self._id, self._lease = registered["worker"], parse_duration(registered["lease"])
         self._renewed_at = sent
         self._kill_grace = parse_duration(registered["kill_grace"])
-        self._servers_know_deadlines = registered.get("deadlines", False)
-        self._servers_know_traces = registered.get("trace_context", False)
-        self._unreported.clear()
 
     async def _run(self) -> None:
         while True:
@@ -346,11 +339,13 @@ class Worker(Background):
             listed = [run for run in self._running | finished if not run._killed]
 
         running = [run._entry() for run in listed]
-        request = {"running": running, "wait": duration(wait), "leaving": leaving}
-        if self._servers_know_deadlines:
-            request["timeouts"] = True
-        if self._servers_know_traces:
-            request["trace_context"] = True
+        request = {
+            "running": running,
+            "wait": duration(wait),
+            "leaving": leaving,
+            "timeouts": True,
+            "trace_context": True,
+        }
         sent = time.monotonic()
         polled = await self._request("scheduling-worker-poll", request)
         self._renewed_at = sent
@@ -373,8 +368,6 @@ class Worker(Background):
             with self._state:
                 if time.monotonic() >= self._deadline:
                     return  # a later poll has the run again, if it is still this worker's
-                if (run.id, run.token) in self._unreported:
-                    continue
                 self._running.add(run)
                 self._watchdog.wake_by(min(run._deadline, self._deadline))
             self._spawn(self._execute(run))
@@ -434,11 +427,6 @@ class Worker(Background):
 
     def _finish(self, run: Run, outcome: str, output: str) -> None:
         self._note_dropped(run)
-        if outcome == "lost" and not self._servers_know_deadlines:
-            # An older server counts the attempt as lost once its redeliveries have been ignored.
-            self._unreported.add((run.id, run.token))
-            return
-
         self._enqueue(_Report(run, clip(output, _MAX_RESULT_BYTES), outcome))
 
     # Reporting

@@ -77,7 +77,7 @@ func (a *app) logInByDevice(ctx context.Context, c *client.Client) (*api.Session
 		if !s.Pending {
 			return &s.Session, nil
 		}
-		req.Interval = cmp.Or(s.Interval, req.Interval) // a server of an older release returns none
+		req.Interval = s.Interval
 	}
 	return nil, errs.New(errs.DeadlineExceeded, "the code expired before it was entered; log in again")
 }

@@ -12,7 +12,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -86,10 +85,6 @@ until they are applied again.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.ID = args[0]
 			revoked, err := client.Call(ctx, c, &api.RevokeToken, &req)
-			if errs.Has(err, errs.Unimplemented) && !req.Cascade { // a server of an earlier release
-				_, err = client.Call(ctx, c, &api.DeleteToken, &req)
-				return a.PrintDeleted(req.ID, err)
-			}
 			if err != nil {
 				return err
 			}
@@ -112,8 +107,7 @@ func (a *app) printRevocation(id string, revoked *api.Revocation) error {
 		fate = "kept"
 	}
 	if len(revoked.Created) == 0 && revoked.Cascade {
-		defer a.Notef("no valid credential is known to come from this token; if it was rotated before the upgrade to 0.6.0, " +
-			"see docs/run/security.md#take-access-away")
+		defer a.Notef("no valid credential is known to come from this token; `nekoq auth token list` shows all tokens")
 	}
 
 	result := map[string]any{"name": id, "deleted": true, "created": revoked.Created, "cascade": revoked.Cascade}

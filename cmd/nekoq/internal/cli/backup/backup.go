@@ -79,7 +79,7 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 		}
 	}
 	if path == "-" {
-		m, err := a.download(ctx, c, req, a.Stdout)
+		m, err := a.receive(ctx, c, req, a.Stdout)
 		if err == nil && len(m.Omissions()) > 0 {
 			a.Notef("the backup is incomplete: it lacks %s", strings.Join(m.Omissions(), "; and "))
 		}
@@ -90,7 +90,7 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 	err := writeWhole(path, func(out io.Writer) (err error) {
 		ctx, stop := cancelOnTermination(ctx)
 		defer stop()
-		m, err = a.download(ctx, c, req, out)
+		m, err = a.receive(ctx, c, req, out)
 		return err
 	})
 	if err != nil {
@@ -126,20 +126,6 @@ func printCaveats(t *output.Table, m *api.Manifest) {
 	if len(m.ClusterKeys) > 0 {
 		t.Row("secrets in the backup are encrypted with cluster key " + strings.Join(m.ClusterKeys, ", ") + "; store that key separately")
 	}
-}
-
-// download writes a backup to out. An older server does not know allow_incomplete and sends whatever
-// it has, so the manifest is checked here too.
-func (a *app) download(ctx context.Context, c *client.Client, req client.BackupRequest, out io.Writer) (*api.Manifest, error) {
-	m, err := a.receive(ctx, c, req, out)
-	switch {
-	case req.AllowIncomplete && errs.Has(err, errs.UnknownField):
-		req.AllowIncomplete = false
-		return a.receive(ctx, c, req, out)
-	case err != nil || req.AllowIncomplete:
-		return m, err
-	}
-	return m, m.CheckComplete()
 }
 
 // receive streams a backup to out, verifies it while it is copied, and returns its manifest.

@@ -30,10 +30,7 @@ func (a *app) clusterAttention() *cobra.Command {
 					t.Row("nothing needs attention")
 				}
 				for _, n := range resp.Notices {
-					text, isSentence := strings.CutSuffix(n.Text, ".")
-					if !isSentence { // older nodes leave out the subject
-						text = n.Subject + ": " + text
-					}
+					text := strings.TrimSuffix(n.Text, ".")
 					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, output.UTC(n.Since)))
 					t.Row("      " + n.Remedy)
 					if n.Runbook != "" {

@@ -128,7 +128,7 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 			case change.Action != "changed":
 			case change.DiffOmitted:
 				t.Text("  (diff omitted: the response is too large; apply fewer jobs at a time to see it)\n")
-			case change.Fields == nil: // a new owner, or an older server
+			case change.Fields == nil: // a new owner
 				showDiff(t, change.Diff)
 			}
 		}

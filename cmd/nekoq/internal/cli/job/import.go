@@ -199,7 +199,7 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 		if err := opts.checkSecrets(result.Jobs, existing); err != nil {
 			return err
 		}
-		if err := a.applyCronJobs(ctx, c, &api.ApplyRequest{Jobs: result.Jobs, DryRun: opts.dryRun}); err != nil {
+		if err := a.applyJobs(ctx, c, &api.ApplyRequest{Jobs: result.Jobs, DryRun: opts.dryRun}, new(filevalue.Reader)); err != nil {
 			return err
 		}
 
@@ -216,28 +216,6 @@ func (a *app) importCronJobs(cmd *cobra.Command, path string, text []byte, opts 
 		}
 		return nil
 	})
-}
-
-// applyCronJobs applies the jobs of CronJobs. If the cluster does not have start_within yet, it uses the closest
-// misfire policy and says so.
-func (a *app) applyCronJobs(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
-	cause := a.applyJobs(ctx, c, req, new(filevalue.Reader))
-	hasDeadline := slices.ContainsFunc(req.Jobs, func(job api.NamedSpec) bool { return job.StartWithin != 0 })
-	if !hasDeadline || (!errs.Has(cause, errs.UnknownField) && !errs.Has(cause, errs.VersionTooOld)) {
-		return cause
-	}
-
-	for i := range req.Jobs {
-		if job := &req.Jobs[i]; job.StartWithin != 0 {
-			job.Misfire = api.Misfire{Policy: "all", Window: job.StartWithin, Most: 1}
-			job.StartWithin = 0
-		}
-	}
-	if err := a.applyJobs(ctx, c, req, new(filevalue.Reader)); err != nil {
-		return err
-	}
-	a.Notef("warning: startingDeadlineSeconds became misfire.window, because the cluster has no start_within; import again after its upgrade")
-	return nil
 }
 
 // withFileName prefixes a parse error with path, unless the file is standard input.

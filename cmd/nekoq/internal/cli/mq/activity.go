@@ -12,24 +12,11 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	mqapi "nekoq/mq/api"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
-// callWithActivity sets *activity, a field of req, unless the server is too old to know it.
-func callWithActivity[Q, A any](ctx context.Context, c *client.Client, op *operation.Call[Q, A], req *Q, activity *bool) (*A, error) {
-	*activity = true
-	resp, err := client.Call(ctx, c, op, req)
-	if errs.Has(err, errs.UnknownField) {
-		*activity = false
-		return client.Call(ctx, c, op, req)
-	}
-	return resp, err
-}
-
 func queueWithActivity(ctx context.Context, c *client.Client, name string) (client.Queue, error) {
-	req := &mqapi.GetQueueRequest{Queue: name}
-	queue, err := callWithActivity(ctx, c, &mqapi.GetQueue, req, &req.Activity)
+	queue, err := client.Call(ctx, c, &mqapi.GetQueue, &mqapi.GetQueueRequest{Queue: name, Activity: true})
 	if err != nil {
 		return client.Queue{}, err
 	}
@@ -37,10 +24,8 @@ func queueWithActivity(ctx context.Context, c *client.Client, name string) (clie
 }
 
 func queuesWithActivity(ctx context.Context, c *client.Client, prefix string) ([]client.Queue, error) {
-	req := &mqapi.ListQueuesRequest{Page: operation.Page{Limit: 1000}, Prefix: prefix}
-	fetch := func() (*mqapi.QueueList, error) {
-		return callWithActivity(ctx, c, &mqapi.ListQueues, req, &req.Activity)
-	}
+	req := &mqapi.ListQueuesRequest{Page: operation.Page{Limit: 1000}, Prefix: prefix, Activity: true}
+	fetch := func() (*mqapi.QueueList, error) { return client.Call(ctx, c, &mqapi.ListQueues, req) }
 	return operation.AppendPages(nil, &req.Page, fetch, func(l *mqapi.QueueList) ([]client.Queue, string) { return l.Queues, l.NextPageToken })
 }
 

@@ -1,7 +1,6 @@
 package mq
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -63,8 +62,8 @@ func showGroups(t *output.Table, queues []client.Queue) {
 	for i := range queues {
 		for _, g := range queues[i].Groups {
 			oldest := ""
-			if since := cmp.Or(g.OldestDue, g.Oldest); since != nil { // an older server has no OldestDue
-				oldest = since.Format(time.RFC3339)
+			if g.OldestDue != nil {
+				oldest = g.OldestDue.Format(time.RFC3339)
 			}
 			cells := slices.Concat([]any{queues[i].Name, g.Name}, stateCells(g), []any{g.Dropped, oldest, g.Acked, describeState(g)})
 			t.Row(withActivity([]client.QueueGroup{g}, cells...)...)
@@ -80,8 +79,8 @@ func stateCells(groups ...client.QueueGroup) []any {
 	var sum mqapi.Counts
 	for i := range groups {
 		g := &groups[i]
-		sum.Ready += g.Waiting - g.Blocked // an older server reports only Waiting and Held
-		sum.Running += g.Held - g.Retrying
+		sum.Ready += g.Ready
+		sum.Running += g.Running
 		sum.Retrying += g.Retrying
 		sum.Blocked += g.Blocked
 		sum.Delayed += g.Delayed

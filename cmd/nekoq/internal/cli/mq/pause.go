@@ -86,7 +86,7 @@ func describeState(groups ...client.QueueGroup) string {
 	var states []string
 	for i := range groups {
 		state := cmp.Or(stateNames[groups[i].WaitReason], groups[i].WaitReason)
-		if groups[i].Paused { // it outlasts the queue's pause, and an older server gives no reason
+		if groups[i].Paused { // it outlasts the queue's pause
 			state = stateNames[mqapi.WaitGroupPaused]
 		}
 		states = append(states, cmp.Or(state, "active"))

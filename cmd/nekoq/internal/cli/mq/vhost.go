@@ -64,9 +64,6 @@ func addVirtualHostFlags(f *pflag.FlagSet, s *client.VirtualHostSpec) {
 func (a *app) mqVirtualHosts() *cobra.Command {
 	list := a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		hosts, err := c.MQ().VirtualHostsWithUsage(ctx)
-		if errs.Has(err, errs.UnknownField) { // an older server
-			hosts, err = c.MQ().VirtualHosts(ctx)
-		}
 		return a.PrintResponse(err, map[string]any{"vhosts": append([]client.VirtualHost{}, hosts...)}, func(t *output.Table) { showVirtualHosts(t, hosts) })
 	})
 	cmd := &cobra.Command{

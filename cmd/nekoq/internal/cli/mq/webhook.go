@@ -186,7 +186,7 @@ func (a *app) webhookEnable() *cobra.Command {
 // value, which may be a secret.
 func parseWebhookHeaders(lines []string) (*mqapi.WebhookHeaders, error) {
 	if len(lines) == 0 {
-		return nil, nil // older servers do not know the field
+		return nil, nil // keeps the stored headers
 	}
 
 	headers := mqapi.WebhookHeaders{}

@@ -69,7 +69,7 @@ It lists up to 1,000 differences, and then the value of --after that lists the n
 	return cmd
 }
 
-// compare gets the first differences by the operation that older servers have too.
+// compare gets the first differences by the operation that 0.7.0 has too.
 func compare(ctx context.Context, p client.Pipelines, name string, after uint64) (api.Verified, error) {
 	if after == 0 {
 		return p.Verify(ctx, name)

@@ -22,8 +22,7 @@ func (a *app) settingsReload() *cobra.Command {
 		Long: `Reload the settings of the server with this process ID, as SIGHUP does. The command fails if they are
 invalid, and names the changed settings that need a restart. "systemctl reload nekoq" runs it.
 
-A server of an earlier release, or on another system than Linux, gets SIGHUP instead. Then only its
-log has the outcome.`,
+On another system than Linux, the server gets SIGHUP instead. Then only its log has the outcome.`,
 		Example: "  nekoq settings reload 4711",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -8,7 +8,6 @@ import (
 
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/mq/api"
-	"nekoq/services/errs"
 )
 
 // limits are those of one of RabbitMQ's virtual hosts. Nil stands for no limit.
@@ -69,10 +68,7 @@ func copyLimits(ctx context.Context, run *migrate.Run, snap *snapshot) error {
 			continue
 		}
 
-		err := setLimits(ctx, run, name, wanted)
-		if errs.Has(err, errs.VersionTooOld) {
-			run.Report.Leave(hostLimits, name, "NekoQ stores them once all its nodes are upgraded")
-		} else if err != nil {
+		if err := setLimits(ctx, run, name, wanted); err != nil {
 			return err
 		}
 	}

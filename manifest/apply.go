@@ -6,12 +6,16 @@ import (
 
 	"nekoq/manifest/api"
 	"nekoq/services/errs"
+	"nekoq/services/wire"
 )
 
 // maxPlans limits how often an apply starts over because others have changed its objects.
 const maxPlans = 20
 
 func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	if err := wire.RequireSupportedClient(ctx, "apply a manifest"); err != nil {
+		return nil, err
+	}
 	req.DryRun = req.DryRun || req.Check
 	if err := checkRequest(req); err != nil {
 		return nil, err

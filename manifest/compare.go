@@ -213,7 +213,7 @@ func (c *comparison) takeOver(caller owner.Owner, r *report) {
 // updateRecord renews the item's receipt. It reports whether the record must be stored.
 func (c *comparison) updateRecord() (dirty bool) {
 	// A password's receipt from an earlier release lacks the digest of the salt.
-	lacksSalt := c.receipts.withSalt && len(c.now.salt) > 0 && !c.entry.secretsFromFile
+	lacksSalt := len(c.now.salt) > 0 && !c.entry.secretsFromFile
 	if !c.changed && c.hasReceipt && lacksSalt {
 		c.stored.Receipt = c.nextReceipt()
 		return true

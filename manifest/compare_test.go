@@ -101,13 +101,16 @@ func TestWorkThatCannotRunReplacesNoneThatCan(t *testing.T) {
 
 func TestAReceiptShowsThatAManifestHasSuppliedTheSecrets(t *testing.T) {
 	keys := seal.NewKeyring(seal.Key{1})
-	current := receipts{keys: keys, user: "ann", withSalt: true}
-	earlier := receipts{keys: keys, user: "ann"}
+	ann := receipts{keys: keys, user: "ann"}
+	current := ann.issue
+	earlier := func(id string, o *object, secrets string, _ bool) string {
+		return issueWithoutSalt(t, ann, id, o, secrets)
+	}
 	hook := &object{item: "hook", revision: 5}
 	user := &object{item: "user", salt: []byte("hash")}
 
 	for name, c := range map[string]struct {
-		issuer    receipts
+		issue     func(id string, o *object, secrets string, sentAll bool) string
 		then, now *object
 		sentAll   bool
 		want      bool
@@ -121,9 +124,9 @@ func TestAReceiptShowsThatAManifestHasSuppliedTheSecrets(t *testing.T) {
 		"its password":                 {earlier, user, user, true, false},
 	} {
 		stored := &table.Item{ID: "list/name", Revision: 5}
-		stored.Receipt = c.issuer.issue(stored.ID, c.then, "secrets", c.sentAll)
+		stored.Receipt = c.issue(stored.ID, c.then, "secrets", c.sentAll)
 		require.Equal(t, c.want, receipts{keys: keys, user: "bob"}.covers(stored, c.now), name)
-		require.True(t, current.verify(stored, c.then, "secrets"), name)
+		require.True(t, ann.verify(stored, c.then, "secrets"), name)
 	}
 }
 
@@ -133,9 +136,9 @@ func TestTheReceiptOfAPasswordFromAnEarlierReleaseIsRenewed(t *testing.T) {
 	sent := &api.UserItem{Password: new("secret")}
 	secrets, _ := secretsOf(sent, nil)
 	stored := &table.Item{ID: "users/ann", Revision: 5}
-	stored.Receipt = receipts{keys: keys}.issue(stored.ID, user, secrets, true)
+	stored.Receipt = issueWithoutSalt(t, receipts{keys: keys}, stored.ID, user, secrets)
 
-	current := receipts{keys: keys, withSalt: true}
+	current := receipts{keys: keys}
 	for _, wantDirty := range []bool{true, false} {
 		e := &entry{kind: userKind, item: sent, old: user, secretsFromFile: current.covers(stored, user)}
 		c := newComparison(e, user, stored, current)
@@ -143,4 +146,11 @@ func TestTheReceiptOfAPasswordFromAnEarlierReleaseIsRenewed(t *testing.T) {
 		require.Equal(t, wantDirty, c.updateRecord())
 		require.True(t, current.covers(stored, user))
 	}
+}
+
+// issueWithoutSalt returns a receipt as earlier releases have stored it.
+func issueWithoutSalt(t *testing.T, r receipts, id string, o *object, secrets string) string {
+	receipt, err := r.keys.SealText("manifest/"+id, r.digest(o, secrets), "")
+	require.NoError(t, err)
+	return receipt
 }

@@ -26,7 +26,6 @@ type draft struct {
 	ctx        context.Context
 	deps       *Deps
 	operations func() map[string]*operation.Operation // by name
-	version    uint32                                 // of the cluster
 
 	// A view freezes every index that has changed, so these are kept instead of taking one for each item.
 	areas    *areas.Tree
@@ -63,9 +62,7 @@ func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 
 	ctx = operation.WithBegin(ctx, func(*operation.Operation, []auth.Demand) error { return nil }) // the request has begun
 	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, copied *replica.Draft) error {
-		d := &draft{Draft: copied, ctx: ctx, deps: &s.deps, operations: s.operations}
-		d.version = peek(d, (*state.View).ClusterVersion)
-		return fn(d)
+		return fn(&draft{Draft: copied, ctx: ctx, deps: &s.deps, operations: s.operations})
 	})
 }
 

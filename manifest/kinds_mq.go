@@ -16,7 +16,6 @@ import (
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 )
 
 // Why an export leaves an object out.
@@ -63,9 +62,7 @@ var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
 	put: func(p *plan, h *api.VirtualHostItem, old *object) error {
 		spec := h.VirtualHostSpec
 
-		// A CLI that predates the limits leaves them out of its exports.
-		knowsLimits := !wire.ClientPredates(p.ctx, wire.MessagesWithStartWithin)
-		if current, exists := old.item.(*api.VirtualHostItem); exists && knowsLimits {
+		if current, exists := old.item.(*api.VirtualHostItem); exists {
 			spec.MaxBytes = declaredLimit(spec.MaxBytes, current.MaxBytes)
 			spec.MaxQueues = declaredLimit(spec.MaxQueues, current.MaxQueues)
 			spec.MaxConnections = declaredLimit(spec.MaxConnections, current.MaxConnections)

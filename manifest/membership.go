@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
@@ -23,17 +22,15 @@ type requester struct {
 	set, source      string
 	user, repository string
 
-	hasMemberships bool            // the cluster can store a table.Membership
-	continued      map[uint64]bool // the lineages of which the request is a later version
+	continued map[uint64]bool // the lineages of which the request is a later version
 }
 
 func (d *draft) requesterOf(req *api.ApplyManifestRequest) *requester {
 	return &requester{
-		set:            req.Set,
-		source:         req.Source,
-		user:           auth.FromContext(d.ctx).Name,
-		repository:     req.Repository,
-		hasMemberships: d.version >= clusterversion.ManifestSets,
+		set:        req.Set,
+		source:     req.Source,
+		user:       auth.FromContext(d.ctx).Name,
+		repository: req.Repository,
 	}
 }
 
@@ -92,7 +89,7 @@ func (r *requester) join(stored *table.Item, lineage uint64) (changed bool) {
 
 	// An item that another file has added stays that file's.
 	isOwn := !wasMember || (r.continued[was.Lineage] && r.otherFile(stored) == "")
-	if isOwn && r.source != "" && r.hasMemberships {
+	if isOwn && r.source != "" {
 		m.User = cmp.Or(was.User, r.user)
 		m.Repository = cmp.Or(was.Repository, r.repository)
 		m.Lineage = lineage
@@ -103,11 +100,6 @@ func (r *requester) join(stored *table.Item, lineage uint64) (changed bool) {
 
 // drop records that the set has pruned an item that stays for another set. It reports whether that is new.
 func (r *requester) drop(stored *table.Item) (changed bool) {
-	if !r.hasMemberships {
-		leave(stored, r.set)
-		return true
-	}
-
 	m := stored.Memberships[r.set]
 	changed = !m.Dropped
 	m.Dropped = true
@@ -190,7 +182,7 @@ const idleApplyInterval = time.Hour
 
 // recordApply adds the set's new row to the batch, or deletes the row if the set has lost its last item.
 func (p *plan) recordApply(before *state.View) error {
-	if p.req.Set == "" || !p.requester.hasMemberships {
+	if p.req.Set == "" {
 		return nil
 	}
 	last, exists, err := statetable.Read[table.Set](before, table.Sets, []byte(p.req.Set))

@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/manifest/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -50,9 +49,6 @@ func newPlan(req *api.ApplyManifestRequest) *plan {
 func (p *plan) make(d *draft) error {
 	p.draft = d
 	p.requester = d.requesterOf(p.req)
-	if d.version < clusterversion.Batches {
-		return state.ErrVersionTooOld("manifests", clusterversion.Batches, d.version)
-	}
 	before := d.View()
 	defer before.Release()
 

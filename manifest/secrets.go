@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/auth"
@@ -62,8 +61,6 @@ func hideFormerValues(changes []fielddiff.FieldChange) {
 type receipts struct {
 	keys *seal.Keyring
 	user string
-	// withSalt is set if all nodes know the second digest.
-	withSalt bool
 }
 
 func (r receipts) digest(o *object, secrets string) string {
@@ -74,13 +71,11 @@ func (r receipts) digest(o *object, secrets string) string {
 // issue returns a receipt. It is encrypted, so that a backup allows no guessing either. Without a key it is empty.
 func (r receipts) issue(id string, o *object, secrets string, sentAll bool) string {
 	text := r.digest(o, secrets)
-	if r.withSalt {
-		var ofSalt [sha256.Size]byte
-		if sentAll {
-			ofSalt = sha256.Sum256(o.salt)
-		}
-		text += string(ofSalt[:])
+	var ofSalt [sha256.Size]byte
+	if sentAll {
+		ofSalt = sha256.Sum256(o.salt)
 	}
+	text += string(ofSalt[:])
 
 	sealed, _ := r.keys.SealText("manifest/"+id, text, "")
 	return sealed
@@ -115,7 +110,7 @@ func (r receipts) covers(stored *table.Item, o *object) bool {
 }
 
 func (d *draft) receipts() receipts {
-	return receipts{keys: d.deps.Keys, user: auth.FromContext(d.ctx).Name, withSalt: d.version >= clusterversion.ManifestSets}
+	return receipts{keys: d.deps.Keys, user: auth.FromContext(d.ctx).Name}
 }
 
 // countHidden returns how many secrets an item hides.

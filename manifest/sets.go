@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
@@ -234,7 +233,7 @@ func (d *draft) planToForget(b *batch) (none api.ManifestSet, _ error) {
 		b.putRecord(m.Item)
 	}
 
-	b.forget = d.version >= clusterversion.ManifestSets
+	b.forget = true
 	if err := b.finish(peek(d, (*state.View).Revision)); err != nil {
 		return none, err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 )
@@ -21,7 +20,7 @@ type holderDeadline struct {
 }
 
 // holderDeadlineOf returns the deadline for a queue, to which the settings of the group have been applied.
-func holderDeadlineOf(queue *topology.Queue, clusterVersion uint32) holderDeadline {
+func holderDeadlineOf(queue *topology.Queue) holderDeadline {
 	ackWait := cmp.Or(queue.HeldFor, topology.DefaultAckTimeout)
 
 	switch {
@@ -33,8 +32,6 @@ func holderDeadlineOf(queue *topology.Queue, clusterVersion uint32) holderDeadli
 		return holderDeadline{heldFor: holderTimeout}
 	case slices.Min(queue.BackOff) >= holderTimeout:
 		return holderDeadline{}
-	case clusterVersion < clusterversion.HolderDeadlines: // only the applier knows which step applies
-		return holderDeadline{heldFor: max(holderTimeout, queue.BackOff[0])}
 	}
 	return holderDeadline{minHeldFor: holderTimeout}
 }

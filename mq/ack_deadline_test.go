@@ -1,7 +1,6 @@
 package mq_test
 
 import (
-	"cmp"
 	"testing"
 	"time"
 
@@ -53,10 +52,9 @@ func TestAckDeadlines(t *testing.T) {
 	backOff := seconds(1, 10, 60)
 
 	for name, test := range map[string]struct {
-		queue   api.QueueSpec
-		take    api.TakeRequest
-		version uint32
-		want    []operation.Duration // for each delivery
+		queue api.QueueSpec
+		take  api.TakeRequest
+		want  []operation.Duration // for each delivery
 	}{
 		"default":             {take: sdk, want: seconds(15, 15)},
 		"back-off":            {queue: api.QueueSpec{BackOff: backOff}, take: sdk, want: seconds(15, 15, 60, 60)},
@@ -67,14 +65,10 @@ func TestAckDeadlines(t *testing.T) {
 		"consumer's ack_wait": {queue: api.QueueSpec{BackOff: backOff}, take: api.TakeRequest{ConsumerID: "process", AckWait: minute / 12}, want: seconds(5, 5, 5)},
 		"other consumer":      {queue: api.QueueSpec{AckWait: minute / 2, BackOff: backOff}, want: seconds(1, 10, 60)},
 		"other, by default":   {want: seconds(5, 5)},
-		"during an upgrade": {
-			queue: api.QueueSpec{BackOff: backOff}, take: api.TakeRequest{ConsumerID: "process", TakeID: 7},
-			version: clusterversion.HolderDeadlines - 1, want: seconds(15, 15, 15),
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
-				s := startQueueOf(t, cmp.Or(test.version, clusterversion.Latest), test.queue)
+				s := startQueueOf(t, clusterversion.Latest, test.queue)
 
 				var got []operation.Duration
 				for range test.want {

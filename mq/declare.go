@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
@@ -22,9 +21,6 @@ import (
 // Declare creates an exchange, a queue or a binding as an AMQP client would, with the caller's permissions. It
 // fails with conflict if the object exists with another definition.
 func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool, err error) {
-	if err := s.requireVersion(ctx, clusterversion.AMQPManagement, "declaring without an AMQP connection"); err != nil {
-		return false, err
-	}
 	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 )
@@ -19,10 +18,9 @@ func (d *consumerDirectory) keepsDefaultGroup(ctx context.Context, queue, group 
 	_, groupExists := topology.Read(view).GetGroup(queue, group)
 	_, hasDefault := topology.Read(view).GetGroup(queue, topology.DefaultGroup)
 	_, hasWebhook := view.Get(topology.Webhooks, topology.GroupKey(queue, topology.DefaultGroup))
-	isSupported := view.ClusterVersion() >= clusterversion.KeptDefaultGroup
 	view.Release()
 
-	if groupExists || !hasDefault || !isSupported {
+	if groupExists || !hasDefault {
 		return false, nil
 	}
 	if hasWebhook {

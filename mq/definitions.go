@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
@@ -31,9 +30,6 @@ const importBatch = 64
 func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefinitionsFileRequest) (*api.DefinitionsImported, error) {
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
-	if err := s.requireVersion(ctx, clusterversion.AMQPManagement, "definitions"); err != nil {
-		return nil, err
-	}
 	if err := scratch.Grow(definitions.ParseCost * len(req.File)); err != nil {
 		return nil, err
 	}
@@ -48,13 +44,6 @@ func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefi
 	}
 	plan, err := file.Plan(topo, req.VirtualHost)
 	if err != nil {
-		return nil, err
-	}
-
-	switch err := s.requireVersion(ctx, clusterversion.VirtualHostLimits, "limits"); {
-	case errs.Has(err, errs.VersionTooOld):
-		plan.OmitLimits()
-	case err != nil:
 		return nil, err
 	}
 

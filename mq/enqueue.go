@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
@@ -15,15 +14,11 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 )
 
 // Enqueue publishes messages straight to a queue, through the default exchange of AMQP.
 func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Published, error) {
 	if err := api.CheckResourceName("queue", req.Queue); err != nil {
-		return nil, err
-	}
-	if err := s.requireVersion(ctx, clusterversion.AMQP, "publishing straight to a queue"); err != nil {
 		return nil, err
 	}
 
@@ -39,7 +34,7 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 		hasIDs = hasIDs || m.ID != ""
 	}
 
-	kind := queuetable.KindPublish // all cluster versions support it
+	kind := queuetable.KindPublish
 	if hasIDs || req.Delay != 0 || !req.At.IsZero() {
 		kind = queuetable.KindEnqueue
 	}
@@ -50,9 +45,6 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 // CancelEnqueued cancels a delayed message that was published straight to a queue.
 func (s *Service) CancelEnqueued(ctx context.Context, req *api.CancelEnqueuedRequest) (*api.Moved, error) {
 	if err := api.CheckResourceName("queue", req.Queue); err != nil {
-		return nil, err
-	}
-	if err := s.requireVersion(ctx, clusterversion.QueueDeduplication, "cancelling a delayed message of a queue"); err != nil {
 		return nil, err
 	}
 
@@ -86,24 +78,6 @@ func (s *Service) delayedFilter(ctx context.Context, view *state.View, req *api.
 	}, nil
 }
 
-// dedupeWindowToSet returns the topology.SetQueueV2.DedupeWindow of a request.
-func (s *Service) dedupeWindowToSet(ctx context.Context, req *api.SetQueueRequest) (uint64, error) {
-	if req.DedupeWindow != 0 {
-		return toStoredDedupeWindow(req.DedupeWindow), s.requireVersion(ctx, clusterversion.QueueDeduplication, "a queue's dedupe_window")
-	}
-	if req.IfRevision == nil || !wire.ClientPredates(ctx, wire.MessagesWithQueueDedupeWindow) {
-		return 0, nil
-	}
-
-	// An older Go client or CLI loses the window when it reads a queue to update it.
-	topo, err := s.linearizableTopology(ctx)
-	if err != nil {
-		return 0, err
-	}
-	current, _ := topo.GetQueue(req.Queue)
-	return current.DedupeWindow, nil
-}
-
 func toStoredDedupeWindow(window operation.Duration) uint64 {
 	if window < 0 {
 		return topology.NoDedupeWindow
@@ -111,7 +85,7 @@ func toStoredDedupeWindow(window operation.Duration) uint64 {
 	return record.Millis(time.Duration(window))
 }
 
-// toAPIDedupeWindow returns 0 for the default, because an older node would reject the field when a client writes it back.
+// toAPIDedupeWindow returns 0 for the default.
 func toAPIDedupeWindow(window uint64) operation.Duration {
 	if window == topology.NoDedupeWindow {
 		return operation.Duration(-time.Second)

@@ -124,7 +124,7 @@ func TestNoMessageIsLostUnderFaults(t *testing.T) {
 		g := startGroup(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+2*cluster.SoakTime(t))
 		defer cancel()
-		g.submit(t, state.SetClusterVersion(clusterversion.PoolRotation))
+		g.submit(t, state.SetClusterVersion(clusterversion.Latest))
 		wait.NoError(t, "the queue is bound", func() error {
 			s := g.of(g.WaitLeader())
 			_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders", TopicSpec: api.TopicSpec{OrderBy: "key", DedupeWindow: operation.Duration(time.Hour)}})

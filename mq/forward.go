@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
@@ -18,10 +17,6 @@ import (
 
 // Forward publishes the records of a pipeline. Those that were read as AMQP messages are stored as such again.
 func (s *Service) Forward(ctx context.Context, req *api.ForwardRequest) (*api.Published, error) {
-	if err := s.requireVersion(ctx, clusterversion.ForwardedAMQP, "forwarding messages"); err != nil {
-		return nil, err
-	}
-
 	publish := &api.PublishRequest{Topic: req.Topic, Messages: req.Messages}
 	if req.Queue != "" {
 		if err := api.CheckResourceName("queue", req.Queue); err != nil {
@@ -115,7 +110,7 @@ func encodeReplacement(ctx context.Context, s *Service, req *api.RedriveRequest)
 	if err != nil {
 		return nil, err
 	}
-	if letter.AMQP == nil || view.ClusterVersion() < clusterversion.ForwardedAMQP {
+	if letter.AMQP == nil {
 		// The dead letter may have come through an exchange, which accepts more keys and priorities than its queue.
 		rules := s.rulesOfQueue(req.Queue)
 		if req.Message.Key == letter.Key && req.Message.Priority == int(letter.Priority) {

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/availability"
@@ -24,9 +23,8 @@ type timerLoop struct {
 	node
 	cfg *atomic.Pointer[Config]
 
-	isLeader      atomic.Bool
-	leadership    wake.Broadcast // notified when isLeader changes
-	lastWarnedDue atomic.Uint64  // avoids repeating the warning that a timer waits for the upgrade
+	isLeader   atomic.Bool
+	leadership wake.Broadcast // notified when isLeader changes
 }
 
 // lead runs while this node is the leader.
@@ -88,11 +86,6 @@ func (l *timerLoop) leadOnce(ctx context.Context, available *availability.Tracke
 		left = due - now
 	}
 
-	if payload == nil && hasDue && due <= now && l.lastWarnedDue.Swap(due) != due {
-		l.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
-			"due", fromUnixMillis(due))
-	}
-
 	hasCleaned := cleanup != nil && l.succeeded(ctx, l.proposeAsNode(ctx, cleanupKind, cleanup))
 	if payload == nil {
 		return hasCleaned, record.Duration(left)
@@ -116,30 +109,16 @@ func (l *timerLoop) leadOnce(ctx context.Context, available *availability.Tracke
 func nextLeaderCommand(view *state.View, now, availableSince uint64) (command.Kind, record.Fields) {
 	due, hasDue := queuetable.NextDue(view)
 	if isDue := hasDue && due <= now; isDue || queuetable.IsForwarding(view) {
-		if kind, payload := nextTimerCommand(view, now, availableSince); payload != nil {
-			return kind, payload
-		}
+		return queuetable.KindCome, &queuetable.FireTimers{Now: now, AvailableSince: availableSince}
 	}
 	return nextCleanupCommand(view, now)
-}
-
-func nextTimerCommand(view *state.View, now, availableSince uint64) (command.Kind, record.Fields) {
-	timers := queuetable.FireTimers{Now: now, AvailableSince: availableSince}
-	if view.ClusterVersion() >= clusterversion.OutageTimers {
-		return queuetable.KindCome, &timers
-	}
-
-	if renewal := queuetable.NextRenewal(view, timers); renewal != nil {
-		return queuetable.KindTake, renewal
-	}
-	return queuetable.NextDueCommand(view, now)
 }
 
 func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fields) {
 	if queuetable.HasPendingCleanup(view) {
 		return queuetable.KindTrim, &topology.Named{}
 	}
-	if group, left, final := queuetable.NextFinal(view, now); final && left == 0 && queuetable.CanSweep(view, group, now) {
+	if group, left, final := queuetable.NextFinal(view, now); final && left == 0 {
 		return queuetable.KindSweep, &queuetable.Sweep{Group: group}
 	}
 	return 0, nil

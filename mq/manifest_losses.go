@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table"
@@ -59,14 +58,7 @@ func (c Change) QueueLosses(name string) ([]string, error) {
 		return nil, err
 	}
 
-	losses := c.lossesByLimits(name, &old, &queue)
-	_, hadDefault := topology.Read(c.Before).GetGroup(name, topology.DefaultGroup)
-	_, hasDefault := topology.Read(c.After).GetGroup(name, topology.DefaultGroup)
-	mayBeInUse := c.Before.ClusterVersion() < clusterversion.KeptDefaultGroup // see keepsDefaultGroup
-	if hadDefault && !hasDefault && mayBeInUse {
-		losses = append(losses, "its new group replaces the default group while nodes of an earlier release run, so consumers that name no group fail")
-	}
-	return losses, nil
+	return c.lossesByLimits(name, &old, &queue), nil
 }
 
 // PolicyLoss is what a queue loses by the policies that apply to it before or after a change.

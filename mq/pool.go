@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/piggyback"
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
@@ -268,7 +267,7 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 func (p *pool) yieldTurn() {
 	p.subscribe()
 	g, err := p.readGroup()
-	if err == nil && g.rotates && p.turns.locate(g.Rotation, p.set.clock.Now()) == 0 && g.ready {
+	if err == nil && g.isActive && p.turns.locate(g.Rotation, p.set.clock.Now()) == 0 && g.ready {
 		_, _ = p.take(nil, nil, queuetable.TurnChange{Turn: queuetable.Turn{Node: p.turns.node}}, nil /* ticket */)
 	}
 }
@@ -342,9 +341,7 @@ type groupState struct {
 	queuetable.Supply
 	ready     bool          // there may be deliverable messages
 	caughtUp  bool          // see queuetable.Outlook.IsCaughtUp
-	rotates   bool          // takes can change the rotation
-	isolates  bool          // takes can name their holders
-	numbers   bool          // takes can have IDs
+	isActive  bool          // see queuetable.Outlook.IsActive
 	recheckIn time.Duration // when to read again if no event arrives
 	deadline  holderDeadline
 }
@@ -366,9 +363,7 @@ func (p *pool) readGroup() (groupState, error) {
 	if recheckMillis > 0 {
 		g.recheckIn = record.Duration(recheckMillis)
 	}
-	g.rotates = view.ClusterVersion() >= clusterversion.PoolRotation
-	g.isolates = view.ClusterVersion() >= clusterversion.PrefetchedMessages
-	g.numbers = view.ClusterVersion() >= clusterversion.HolderDeadlines
+	g.isActive = true
 	g.Supply, err = outlook.Supply()
 	return g, err
 }
@@ -383,7 +378,7 @@ func (p *pool) readDeadline(view *state.View) holderDeadline {
 
 	queue, _ := topo.GetQueue(p.key.queue)
 	queue = group.Consumer.Tune(queue)
-	return holderDeadlineOf(&queue, view.ClusterVersion())
+	return holderDeadlineOf(&queue)
 }
 
 // takePlan describes the take that a pool may submit now.
@@ -395,7 +390,7 @@ type takePlan struct {
 
 func (p *pool) plan(waiting []*waiter) (takePlan, error) {
 	g, err := p.readGroup()
-	if err != nil || !g.rotates {
+	if err != nil || !g.isActive {
 		return takePlan{groupState: g, quota: noQuota}, err
 	}
 
@@ -424,12 +419,6 @@ func (t *takePlan) workers(waiting []*waiter) (workers []queuetable.Worker) {
 		worker := w.worker
 		worker.MaxMessages = min(worker.MaxMessages, quota)
 		t.deadline.applyTo(&worker)
-		if !t.isolates {
-			worker.Holder = 0
-		}
-		if !t.numbers {
-			worker.TakeID = 0
-		}
 		workers, quota = append(workers, worker), quota-worker.MaxMessages
 	}
 	return workers

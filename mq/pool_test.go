@@ -1,7 +1,6 @@
 package mq_test
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -41,7 +40,6 @@ type sharedQueue struct {
 }
 
 type queueOptions struct {
-	version       uint32
 	orderBy       string
 	maxAckPending uint64
 }
@@ -50,7 +48,7 @@ func withSharedQueue(t *testing.T, o queueOptions, test func(*testing.T, *shared
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		q := &sharedQueue{g, t, g.WaitLeader(), g.Followers()[0], g.Followers()[1], make(chan string, 1000)}
-		q.submit(t, state.SetClusterVersion(cmp.Or(o.version, clusterversion.PoolRotation)))
+		q.submit(t, state.SetClusterVersion(clusterversion.Latest))
 		q.submit(t, command.Command{Kind: streamtable.KindSetStream, Payload: record.Encode(&streamtable.SetStream{
 			Spec: topology.TopicSpec{OrderBy: o.orderBy}, Stream: topology.Stream{Name: "jobs", Subjects: []string{"jobs.>"}},
 		})})
@@ -171,7 +169,7 @@ func TestNodesShareATrickleByTheirConsumers(t *testing.T) {
 }
 
 func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
-	withSharedQueue(t, queueOptions{version: clusterversion.Piggybacking}, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		q.consume(500, q.Members...)
 		q.trickle(8, prompt)
 
@@ -185,20 +183,12 @@ func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
 }
 
 func TestHeldTakesShareATrickleByConsumers(t *testing.T) {
-	withSharedQueue(t, queueOptions{version: clusterversion.Piggybacking}, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		q.consume(500, q.leader, q.near, q.near, q.far, q.far, q.far)
 		q.trickle(18, prompt)
 
 		receivers, late := q.trickle(60, prompt)
 		require.Equal(t, []int{10, 20, 30}, []int{shareOf(q.leader, receivers), shareOf(q.near, receivers), shareOf(q.far, receivers)})
-		require.Zero(t, late)
-	})
-}
-
-func TestNodesRaceBeforeTheUpgrade(t *testing.T) {
-	withSharedQueue(t, queueOptions{version: 2}, func(t *testing.T, q *sharedQueue) {
-		q.consume(500, q.Members...)
-		_, late := q.trickle(5, prompt)
 		require.Zero(t, late)
 	})
 }

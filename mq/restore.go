@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
@@ -165,10 +164,6 @@ func (r *queueRestorer) compare(ctx context.Context, restore *queuetable.Restore
 
 // submit stores the missing messages, within the rate limits of a publish.
 func (r *queueRestorer) submit(ctx context.Context, restore *queuetable.Restore) (outcomes []byte, err error) {
-	if err := r.checkVersion(ctx, restore); err != nil {
-		return nil, err
-	}
-
 	size := 0
 	for _, m := range restore.Messages {
 		size += len(m.Message)
@@ -179,21 +174,6 @@ func (r *queueRestorer) submit(ctx context.Context, restore *queuetable.Restore)
 
 	result, err := replica.Submit(ctx, r.replica, queuetable.KindRestore, record.Encode(restore))
 	return result.Data, err
-}
-
-// checkVersion rejects a forwarded AMQP message from a newer cluster, whose text headers an old node would ignore.
-func (r *queueRestorer) checkVersion(ctx context.Context, restore *queuetable.Restore) error {
-	version, err := replica.Read(ctx, r.replica, replica.Stale, (*state.View).ClusterVersion)
-	if err != nil || version >= clusterversion.ForwardedAMQP {
-		return err
-	}
-
-	for _, past := range restore.Messages {
-		if m, _ := stored.DecodeMessage(past.Message); m.AMQP != nil && len(m.Headers) > 0 { // parseRestore has validated it
-			return state.ErrVersionTooOld("restoring an AMQP message that a pipeline has forwarded", clusterversion.ForwardedAMQP, version)
-		}
-	}
-	return nil
 }
 
 // parseRestore validates a request, and returns its command.

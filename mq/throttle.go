@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -12,7 +11,6 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 )
 
 // The highest delivery limits of a queue.
@@ -30,29 +28,6 @@ func deliveryLimits(spec *api.QueueSpec) (topology.DeliveryLimits, error) {
 		return topology.DeliveryLimits{}, errs.Invalid("max_unacked", spec.MaxUnacked, "0 (no limit) to "+itoa(maxUnacked)+" messages")
 	}
 	return topology.DeliveryLimits{Rate: uint64(spec.Rate), MaxUnacked: uint64(spec.MaxUnacked)}, nil
-}
-
-// limitsToSet returns the limits that a request gives its queue.
-func (s *Service) limitsToSet(ctx context.Context, req *api.SetQueueRequest) (topology.DeliveryLimits, error) {
-	limits, err := deliveryLimits(&req.QueueSpec)
-	if err != nil {
-		return limits, err
-	}
-	if !limits.IsZero() {
-		return limits, s.requireVersion(ctx, clusterversion.DeliveryLimits, "a queue's rate or max_unacked")
-	}
-
-	// A Go client or CLI that predates start_within does not know the limits either, and loses them when it
-	// reads a queue to update it. The request's revision keeps a concurrent change from being overwritten.
-	if req.IfRevision != nil && wire.ClientPredates(ctx, wire.MessagesWithStartWithin) {
-		topo, err := s.linearizableTopology(ctx)
-		if err != nil {
-			return limits, err
-		}
-		current, _ := topo.GetQueue(req.Queue)
-		return current.Limits, nil
-	}
-	return limits, nil
 }
 
 var waitReasonNames = []string{

@@ -7,12 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
-	"nekoq/services/errs"
 )
-
-var withLimits = queueOptions{version: clusterversion.DeliveryLimits}
 
 func (q *sharedQueue) limit(rate, maxUnacked int64) error {
 	s := q.of(q.WaitLeader())
@@ -44,7 +40,7 @@ func busiestSecond(times []time.Time) (highest int) {
 }
 
 func TestNodesShareTheRate(t *testing.T) {
-	withSharedQueue(t, withLimits, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		require.NoError(t, q.limit(600, 0))
 		q.consume(10, q.Members...)
 		q.publish(100)
@@ -60,7 +56,7 @@ func TestNodesShareTheRate(t *testing.T) {
 }
 
 func TestRateHoldsAcrossALeaderChange(t *testing.T) {
-	withSharedQueue(t, withLimits, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		require.NoError(t, q.limit(6, 0))
 		q.publish(10)
 		q.consume(10, q.near, q.far)
@@ -77,7 +73,7 @@ func TestRateHoldsAcrossALeaderChange(t *testing.T) {
 }
 
 func TestAcknowledgementOnAnyNodeFreesAPlace(t *testing.T) {
-	withSharedQueue(t, withLimits, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		require.NoError(t, q.limit(0, 1))
 		q.publish(31)
 		held := q.take(q.near, longWait)
@@ -102,7 +98,7 @@ func TestAcknowledgementOnAnyNodeFreesAPlace(t *testing.T) {
 }
 
 func TestRemovedLimitWakesConsumers(t *testing.T) {
-	withSharedQueue(t, withLimits, func(t *testing.T, q *sharedQueue) {
+	withSharedQueue(t, queueOptions{}, func(t *testing.T, q *sharedQueue) {
 		require.NoError(t, q.limit(1, 0))
 		q.publish(2)
 		q.consume(1, q.far)
@@ -113,17 +109,5 @@ func TestRemovedLimitWakesConsumers(t *testing.T) {
 		start := time.Now()
 		q.collect(1)
 		require.Less(t, time.Since(start), prompt)
-	})
-}
-
-func TestThrottlingNeedsItsClusterVersion(t *testing.T) {
-	withSharedQueue(t, queueOptions{version: clusterversion.DeliveryLimits - 1}, func(t *testing.T, q *sharedQueue) {
-		err := q.limit(600, 0)
-		require.Equal(t, errs.VersionTooOld, errs.CodeOf(err))
-		require.ErrorContains(t, err, "rate")
-
-		_, err = q.of(q.near).PauseQueue(t.Context(), &api.PauseQueueRequest{Queue: "work"})
-		require.Equal(t, errs.VersionTooOld, errs.CodeOf(err))
-		require.NoError(t, q.limit(0, 0))
 	})
 }

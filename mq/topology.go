@@ -20,6 +20,7 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 // Defaults of topics and queues.
@@ -36,9 +37,6 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 		return nil, err
 	}
 	if err := s.checkApplicable(req); err != nil {
-		return nil, err
-	}
-	if err := s.checkNameSupported(ctx, req.Topic); err != nil {
 		return nil, err
 	}
 	if err := memory.CheckHeap(); err != nil {
@@ -278,30 +276,23 @@ func (s *Service) SetQueue(ctx context.Context, req *api.SetQueueRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	limits, err := s.limitsToSet(ctx, req)
+	limits, err := deliveryLimits(&req.QueueSpec)
 	if err != nil {
-		return nil, err
-	}
-	window, err := s.dedupeWindowToSet(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.checkNameSupported(ctx, req.Queue); err != nil {
 		return nil, err
 	}
 
 	if req.IfRevision != nil && *req.IfRevision != 0 {
+		if err := wire.RequireSupportedClient(ctx, "update a queue"); err != nil {
+			return nil, err
+		}
 		if err := s.applyAMQPDefaults(ctx, req, &spec); err != nil {
 			return nil, err
 		}
 	}
 
 	set := topology.SetQueue{Name: req.Queue, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
-	kind, payload := topology.KindSetQueue, record.Fields(&set) // all cluster versions support it
-	if spec.QueueOptions != (topology.QueueOptions{}) || !limits.IsZero() || window != 0 {
-		kind, payload = topology.KindSetQueueV2, &topology.SetQueueV2{SetQueue: set, Limits: limits, DedupeWindow: window}
-	}
-	if _, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, kind, payload); err != nil {
+	payload := &topology.SetQueueV2{SetQueue: set, Limits: limits, DedupeWindow: toStoredDedupeWindow(req.DedupeWindow)}
+	if _, _, err := replica.SubmitFor[topology.Queue](ctx, s.replica, topology.KindSetQueueV2, payload); err != nil {
 		return nil, err
 	}
 	return s.GetQueue(ctx, &api.GetQueueRequest{Queue: req.Queue, Stale: true})

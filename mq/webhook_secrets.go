@@ -63,7 +63,7 @@ func (h *webhooks) encryptSecrets(ctx context.Context, req *api.Webhook, hook *t
 	if err := h.restoreSecrets(view, req, hook, sent); err != nil {
 		return err
 	}
-	hook.URL, err = sealed.Sealer{Keys: h.keys, ClusterVersion: view.ClusterVersion()}.URL(webhookPurpose(id)+"/url", hook.URL, "")
+	hook.URL, err = sealed.Sealer{Keys: h.keys}.URL(webhookPurpose(id)+"/url", hook.URL, "")
 	return err
 }
 
@@ -176,7 +176,7 @@ func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhoo
 
 // Reseal re-encrypts the webhook secrets that use an older key or none, and yields each changed row.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
-	sealer := sealed.Sealer{Keys: s.webhooks.keys, ClusterVersion: v.ClusterVersion()}
+	sealer := sealed.Sealer{Keys: s.webhooks.keys}
 	more := true
 	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {

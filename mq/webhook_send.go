@@ -342,8 +342,7 @@ func mayRepeat(err error) bool {
 	return err != nil && (errs.Has(err, errs.OutcomeUnknown) || errs.From(err).Retryable())
 }
 
-// storeStatus replicates the status if it has changed, for users and for the next leader. Before cluster
-// version 2, the status stays in this sender's memory.
+// storeStatus replicates the status if it has changed, for users and for the next leader.
 func (w *sender) storeStatus() {
 	w.statusMu.Lock()
 	defer w.statusMu.Unlock()
@@ -368,7 +367,7 @@ func (w *sender) storeStatus() {
 	defer cancel()
 	command := topology.SetWebhookStatus{Queue: w.key.queue, Group: w.key.group, Revision: w.hook.Revision, Status: status}
 	_, err := replica.Submit(ctx, w.hooks.replica, topology.KindSetWebhookStatus, record.Encode(&command))
-	if err != nil && !errs.Has(err, errs.VersionTooOld) { // during an upgrade, only this node keeps the status
+	if err != nil {
 		w.hooks.log.Warn("mq: failed to store the status of a webhook", "queue", w.key.queue, "group", w.key.group, "error", err)
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/mesh"
 	"nekoq/naming/internal/registry"
@@ -216,13 +215,10 @@ func (c *catalog) isCritical(key checkKey) bool {
 	})
 }
 
-// recordsFailures reports whether every node can read registry.Result.LastFailure.
-func (c *catalog) recordsFailures() bool { return hasVersion(c.replica, clusterversion.SessionChecks) }
-
 // canConcludeFailure reports whether a failure that this node finds by itself is conclusive. On the minority side
 // of a partition it is not: the probe may have failed for the same cause, and the reports may go to the other side.
 func (c *catalog) canConcludeFailure(ctx context.Context) bool {
-	return c.recordsFailures() && (c.mesh == nil || c.mesh.ReachesMajority(ctx))
+	return c.mesh == nil || c.mesh.ReachesMajority(ctx)
 }
 
 // lockResults guards the one entry that has the results of all checks of an instance.

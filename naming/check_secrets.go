@@ -144,9 +144,6 @@ type checkSealer struct {
 	version func() uint32   // of the cluster
 }
 
-// mayEncrypt reports whether every node can read encrypted checks.
-func (x *checkSealer) mayEncrypt() bool { return x.version() >= clusterversion.InstanceOwners }
-
 // resolveSecretNames gives a check of a request the secret headers that must be stored. old is the stored check of
 // the same name, and zero if there is none.
 func (x *checkSealer) resolveSecretNames(field string, c, old *api.Check) error {
@@ -244,9 +241,6 @@ func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error
 	if err := restoreCheck(field, c, &opened); err != nil {
 		return err
 	}
-	if !x.mayEncrypt() {
-		return nil // the secrets stay in plain text, since older nodes could not decrypt them
-	}
 
 	isUnchanged := sameSecrets(*c, opened) && slices.Equal(secretNamesOf(c), secretNamesOf(&opened))
 	if mayCompare && old.Headers[secretsHeader] != nil && isUnchanged {
@@ -341,7 +335,7 @@ func (x *checkSealer) reseal(c *api.Check) (changed bool, err error) {
 		if renewed, err := x.keys.RenewText(secretsPurpose, text); err != nil || renewed == text {
 			return false, err
 		}
-	} else if !hasPlainSecrets(*c) || len(x.keys.Keys()) == 0 || !x.mayEncrypt() {
+	} else if !hasPlainSecrets(*c) || len(x.keys.Keys()) == 0 {
 		return false, nil
 	}
 

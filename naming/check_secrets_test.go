@@ -134,16 +134,11 @@ func TestRegisteringAgainConfirmsNoGuess(t *testing.T) {
 	})
 }
 
-func TestSecretsAreSealedOnlyWhenAllNodesCanOpenThem(t *testing.T) {
-	version := uint32(clusterversion.InstanceOwners - 1)
-	sealer := &checkSealer{keys: seal.NewKeyring(seal.NewKey()), version: func() uint32 { return version }}
+func TestSecretsThatWereStoredInPlainTextAreSealed(t *testing.T) {
+	sealer := &checkSealer{keys: seal.NewKeyring(seal.NewKey()), version: func() uint32 { return clusterversion.Latest }}
 	plain := secretCheck("http://shop.test")
 
 	stored := plain
-	require.NoError(t, sealer.seal("check", &stored, nil))
-	require.Equal(t, plain, stored)
-
-	version = clusterversion.InstanceOwners
 	changed, err := sealer.reseal(&stored)
 	require.NoError(t, err)
 	require.True(t, changed)

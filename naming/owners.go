@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/auth"
@@ -19,32 +18,17 @@ const consulClientPrefix = "consul/"
 // consulDataPrefix begins the data of an instance that the Consul listener has registered.
 const consulDataPrefix = `{"consul":`
 
-// recordsOwners reports whether every node can read owners.
-func (s *Service) recordsOwners() bool {
-	return hasVersion(s.deps.Replica, clusterversion.InstanceOwners)
-}
-
 // clusterVersion returns 0 if the state cannot be read.
 func (s *Service) clusterVersion() uint32 {
 	version, _ := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
 	return version
 }
 
-// recordsPersistentClients reports whether every node can store the client of a persistent instance.
-func recordsPersistentClients(r replica.Viewer) bool {
-	return hasVersion(r, clusterversion.InstanceClients)
-}
-
-func hasVersion(r replica.Viewer, wanted uint32) bool {
-	version, err := replica.Read(context.Background(), r, replica.Stale, (*state.View).ClusterVersion)
-	return err == nil && version >= wanted
-}
-
 // ownerFor returns the owner of the client under which the caller registers. A client from before the
 // upgrade, or from while authentication was off, stays without one for those who may write all its services.
 func (s *Service) ownerFor(ctx context.Context, client string) string {
 	p := auth.FromContext(ctx)
-	if auth.AllowsAll(s.deps.Auth) || p.Door == "internal" || strings.HasPrefix(client, consulClientPrefix) || !s.recordsOwners() {
+	if auth.AllowsAll(s.deps.Auth) || p.Door == "internal" || strings.HasPrefix(client, consulClientPrefix) {
 		return ""
 	}
 	if s.registry.FindClient(client, p.Name) == client && auth.May(ctx, s.deps.Auth, s.clientDemands(ctx, client)) {

@@ -78,7 +78,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 	}
 	if persistent == 0 {
 		s.clients.recordConnection(ctx, client)
-		if err := s.restores.mark(ctx, client, list, req.Tokens); err != nil {
+		if err := restoreTokens(list, req.Tokens); err != nil {
 			return nil, err
 		}
 	}
@@ -240,11 +240,9 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 	s.clients.recordConnection(ctx, host.client(req.Client))
 	beat := s.registry.Heartbeat(client, versions)
 	if beat.Missing && beat.ReplacedBy == "" {
-		s.restores.expect(ctx, host.client(req.Client), versions)
 		return nil, errRegisterAgain(req.Client)
 	}
 
-	s.restores.end(ctx, host.client(req.Client))
 	if beat.ReplacedBy != "" {
 		return nil, errs.New(errs.Conflict,
 			"client: another process, %q, has since registered an instance of %q; unless it is the successor, give each its own instance ID",
@@ -382,7 +380,7 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		Since:  s.clock.Now().UTC(),
 		Node:   s.deps.NodeID,
 	}
-	result.Conclusive = req.Status == api.Critical && s.catalog.recordsFailures()
+	result.Conclusive = req.Status == api.Critical
 	s.catalog.setResult(ctx, &x, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
 }

@@ -132,10 +132,7 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 func (s *Service) registerPersistent(
 	ctx context.Context, client string, list []registry.Registration, req *api.RegisterRequest, out *api.Registered,
 ) error {
-	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
-	if recordsPersistentClients(s.deps.Replica) {
-		p.Client = client
-	}
+	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list)), Client: client}
 	if len(req.Tokens) > 0 {
 		p.IfClient = p.Client
 	}
@@ -168,10 +165,6 @@ func (s *Service) registerPersistent(
 // deregisterPersistent deletes a persistent instance of a client, or of any client if that is "". This node may be
 // behind, so the applier compares the clients.
 func (s *Service) deregisterPersistent(ctx context.Context, client, area, lower, id string) (*api.Deregistered, error) {
-	if client != "" && !recordsPersistentClients(s.deps.Replica) {
-		return &api.Deregistered{}, nil // no instance has a client yet
-	}
-
 	p := &table.Deregister{Name: table.Name{Area: area, Service: lower, ID: id}, Client: client}
 	changed, err := submit[table.Changed](ctx, s, table.KindDeregister, p)
 	if err != nil {

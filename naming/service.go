@@ -99,7 +99,6 @@ type Service struct {
 
 	instanceLimit *instanceLimit
 	clients       *clientMemory
-	restores      *pendingRestores
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	watchers    share.Counter // open watches, by user
@@ -143,7 +142,6 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)
 		d.PeerCalls.Unary(methodReportAges, "naming.report_ages", s.ttls.serveReportAges)
-		d.PeerCalls.Unary(methodRestore, "naming.restore", s.restores.serveNotice)
 	}
 	s.registerMetrics(d.Metrics)
 	d.Replica.OnLeader("naming edits", s.sweepOverrides)
@@ -204,7 +202,6 @@ func (s *Service) initStores() {
 
 	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: s.deps.Replica}
 	s.clients = &clientMemory{registry: s.registry}
-	s.restores = &pendingRestores{mesh: s.mesh, clock: s.clock}
 	s.instanceLimit = &instanceLimit{catalog: s.catalog, config: s.cfg.Load, topArea: s.topArea, reserved: map[string]int64{}}
 }
 

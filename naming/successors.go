@@ -95,8 +95,3 @@ func (m *recentMap[V]) get(key string) (V, bool) {
 	value, ok := m.previous[key]
 	return value, ok
 }
-
-func (m *recentMap[V]) delete(key string) {
-	delete(m.current, key)
-	delete(m.previous, key)
-}

@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/numgen/api"
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
@@ -101,8 +100,8 @@ func toAPIOptions(o table.Options) api.Options {
 	return out
 }
 
-// limitCreate rejects a new name at max_generators, so that a refused loop costs no log entries. Once the cluster
-// supports it, the command also gets its creator and the limit, because an applier cannot read a node's settings.
+// limitCreate rejects a new name at max_generators, so that a refused loop costs no log entries. The command
+// also gets its creator and the limit, because an applier cannot read a node's settings.
 func (s *Service) limitCreate(ctx context.Context, create *table.Create) error {
 	v, _, err := s.replica.View(ctx, replica.Stale)
 	if err != nil {
@@ -111,10 +110,8 @@ func (s *Service) limitCreate(ctx context.Context, create *table.Create) error {
 	defer v.Release()
 
 	limit := int64(s.cfg.Load().MaxGenerators)
-	if v.ClusterVersion() >= clusterversion.LimitShares {
-		create.Creator = cmp.Or(auth.FromContext(ctx).Name, auth.Anonymous)
-		create.MaxGenerators = limit
-	}
+	create.Creator = cmp.Or(auth.FromContext(ctx).Name, auth.Anonymous)
+	create.MaxGenerators = limit
 
 	if _, exists, err := table.Get(v, create.Name); exists || err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
@@ -21,6 +20,7 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/sandbox"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 const (
@@ -182,13 +182,12 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 	if c.old != nil {
+		if err := wire.RequireSupportedClient(ctx, "update a pipeline"); err != nil {
+			return err
+		}
 		_ = s.unseal(c.Name, c.old) // credentials whose key is lost must be sent again
 	}
 
-	if err := keepDatabaseTLS(ctx, c.spec, c.old); err != nil {
-		return err
-	}
-	keepNewerOptions(ctx, c.spec, c.old)
 	restored, err := restoreHidden(c.spec, c.old)
 	if err != nil {
 		return err
@@ -199,9 +198,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if err := validateSubmitted(c.spec); err != nil {
 		return err
 	}
-	if err := c.prepareKeepAMQP(view, old); err != nil {
-		return err
-	}
+	c.prepareKeepAMQP(old)
 	if err := c.prepareAccept(view, old); err != nil {
 		return err
 	}
@@ -213,33 +210,12 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	if _, err := selectionOf(&resolved.spec.Source); err != nil {
 		return err
 	}
-	if err := requireProtocol(view, newFeature(resolved.spec)); err != nil {
+
+	caller, err := s.deps.Owners.Caller(ctx)
+	if err != nil {
 		return err
 	}
-	if err := requireCertificates(view, resolved.spec); err != nil {
-		return err
-	}
-
-	if len(c.specToStore().Accept) > 0 && view.ClusterVersion() < clusterversion.PipelineAccept {
-		return state.ErrVersionTooOld("accept", clusterversion.PipelineAccept, view.ClusterVersion())
-	}
-	if excludesTables(c.spec) && view.ClusterVersion() < clusterversion.ExcludedTables {
-		return state.ErrVersionTooOld("exclude_tables", clusterversion.ExcludedTables, view.ClusterVersion())
-	}
-	if setsCompression(c.spec) && view.ClusterVersion() < clusterversion.KafkaCompression {
-		return state.ErrVersionTooOld(compressionFeature, clusterversion.KafkaCompression, view.ClusterVersion())
-	}
-	if c.spec.Sink.Queue != "" && view.ClusterVersion() < clusterversion.ForwardedAMQP {
-		return state.ErrVersionTooOld("sink.queue", clusterversion.ForwardedAMQP, view.ClusterVersion())
-	}
-
-	if view.ClusterVersion() >= clusterversion.Owners {
-		caller, err := s.deps.Owners.Caller(ctx)
-		if err != nil {
-			return err
-		}
-		c.Approval = resolved.approvedBy(caller)
-	}
+	c.Approval = resolved.approvedBy(caller)
 
 	c.Parallel = uint8(max(c.spec.Parallel, 1))
 	c.HoldsLog = holdsLog(c.spec)
@@ -332,8 +308,6 @@ func (s *Service) checkSourceChange(ctx context.Context, view *state.View, c *ch
 		field = "source"
 	case c.spec.Copies() != c.old.Copies() || c.spec.Follows() != c.old.Follows():
 		field = "mode"
-	case len(c.ReplacedTables) > 0:
-		return requireProtocol(view, tableChange)
 	default:
 		return nil
 	}

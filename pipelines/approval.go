@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/audit"
 	"nekoq/services/errs"
@@ -73,17 +72,13 @@ func checkDestinations(e *table.Entry, r *resolved, prefix string) error {
 	return nil
 }
 
-// findAdoptions approves the pipelines that were applied before cluster version 3 as they resolve now.
+// findAdoptions approves the pipelines that were applied before clusterversion.Owners as they resolve now.
 // Their owners are the users whom the audit log names.
 func (p *planner) findAdoptions(view *state.View, entries []*table.Entry) (adoptions []table.Adoption, err error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(e *table.Entry) bool {
 		return e.Approval.Recorded || p.definitions[e.Name].resolved == nil
 	})
 	if len(entries) == 0 {
-		return nil, nil
-	}
-	if view.ClusterVersion() < clusterversion.Owners {
-		p.unresolved = true // the version rises without an event
 		return nil, nil
 	}
 

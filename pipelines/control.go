@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/latency"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
@@ -212,16 +211,7 @@ func (s *Service) probePipeline(ctx context.Context, name, kind string) (*api.Pr
 func (s *Service) probe(ctx context.Context, p api.Probe) (*api.ProbeResult, error) {
 	s.needed.Notify()
 	p.ID = randomID(16)
-	request := &probeRequest{Probe: p, Wait: shareOfDeadline(ctx, s.cfg.RuntimeWait)}
-
-	// An older leader would reject the field.
-	version, err := replica.Read(ctx, s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	if err != nil {
-		return nil, err
-	}
-	if version >= clusterversion.LimitShares {
-		request.User = auth.FromContext(ctx).Name
-	}
+	request := &probeRequest{Probe: p, Wait: shareOfDeadline(ctx, s.cfg.RuntimeWait), User: auth.FromContext(ctx).Name}
 
 	latency.BeginWait(ctx) // for a runtime
 	result, err := callProbe.on(ctx, s, request)

@@ -75,9 +75,9 @@ func (l *coordinator) readHistory(_ context.Context, q *historyRequest) (*api.Pi
 // History returns the recent rate and lag of a pipeline.
 func (s *Service) History(ctx context.Context, r *api.Ref) (*api.PipelineHistory, error) {
 	var q historyRequest
-	err := s.readPipeline(ctx, replica.Linearizable, r.Name, func(view *state.View, e *table.Entry) error {
+	err := s.readPipeline(ctx, replica.Linearizable, r.Name, func(_ *state.View, e *table.Entry) error {
 		q.ID = e.ID
-		return requireProtocol(view, "the history of a pipeline")
+		return nil
 	})
 	if err != nil {
 		return nil, err

@@ -192,6 +192,12 @@ func (l *coordinator) await(ctx context.Context, limit time.Duration, done func(
 }
 
 func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assignment, error) {
+	if awaitsOffer(q) {
+		return offer(&l.cfg), nil
+	}
+	if err := checkProtocol(q); err != nil {
+		return nil, err
+	}
 	r, err := l.heartbeat(q)
 	if err != nil {
 		return nil, err
@@ -239,7 +245,7 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 		return r, nil // an abandoned poll has arrived late
 	}
 
-	if q.Leaving || r.presence != connected || q.Protocol > r.Protocol {
+	if q.Leaving || r.presence != connected {
 		r.planned = inherited // what was published before is void
 		l.wake.Notify()
 	}
@@ -254,9 +260,7 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 	if strings.HasPrefix(q.Instance, api.BuiltInPrefix) {
 		l.builtIn[q.Name] = q.Instance
 	}
-	protocol := max(r.Protocol, q.Protocol) // the first poll may arrive late
 	r.Runtime, r.presence, r.leaving = q.Runtime, connected, q.Leaving
-	r.Protocol = protocol
 	if q.Leaving {
 		l.depart(r)
 		return r, nil
@@ -334,7 +338,7 @@ func (l *coordinator) observe(_ context.Context, q *observeRequest) (*observatio
 	return &all, nil
 }
 
-// redact hides secrets in a report, which older runtimes don't. A report under a token that is not
+// redact hides secrets in a report, in case its runtime has missed one. A report under a token that is not
 // published loses its texts, because its secrets are unknown. The caller holds mu.
 func (l *coordinator) redact(r *runtime, id taskID, sent report) report {
 	status := &sent.Status

@@ -13,7 +13,6 @@ import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
-	"nekoq/pipelines/internal/tableset"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
@@ -35,36 +34,10 @@ type needs struct {
 	labels  map[string]string
 	plugins []string
 	files   bool
-	feature string // that needs protocol 1
-
-	// These need protocol 2.
-	certificates bool
-	queueSink    bool
-
-	// These need protocol 3.
-	excludedTables bool
-	compression    bool
-}
-
-// protocol returns the oldest version of the runtime protocol that will do.
-func (n *needs) protocol() int {
-	switch {
-	case n.excludedTables, n.compression:
-		return 3
-	case n.certificates, n.queueSink:
-		return 2
-	case n.feature != "":
-		return 1
-	}
-	return 0
 }
 
 func needsOf(spec *api.Spec) needs {
-	return needs{
-		labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles(),
-		feature: newFeature(spec), certificates: usesCertificates(spec), queueSink: spec.Sink.Queue != "",
-		excludedTables: excludesTables(spec), compression: setsCompression(spec),
-	}
+	return needs{labels: spec.Labels, plugins: spec.Plugins(), files: spec.UsesFiles()}
 }
 
 func hasLabels(labels, wanted map[string]string) bool {
@@ -80,16 +53,12 @@ func (n *needs) metBy(r *api.Runtime) bool {
 	if n.files && !r.Files {
 		return false
 	}
-	if r.Protocol < n.protocol() {
-		return false
-	}
 	lacks := func(plugin string) bool { return !slices.Contains(r.Plugins, plugin) }
 	return hasLabels(r.Labels, n.labels) && !slices.ContainsFunc(n.plugins, lacks)
 }
 
 // unmet says which runtime is missing, and how to start it or to equip the built-in one.
-// It mentions the version only if an outdated runtime is connected.
-func (n *needs) unmet(builtIn, outdated bool) string {
+func (n *needs) unmet(builtIn bool) string {
 	var wanted, flags, settings []string
 	for _, name := range slices.Sorted(maps.Keys(n.labels)) {
 		label := name + "=" + n.labels[name]
@@ -107,19 +76,6 @@ func (n *needs) unmet(builtIn, outdated bool) string {
 	if n.files {
 		wanted, flags = append(wanted, "a directory"), append(flags, " --dir DIR")
 		settings = append(settings, "pipelines.runtime_dir")
-	}
-	switch {
-	case !outdated || builtIn:
-	case n.excludedTables:
-		wanted = append(wanted, "a version that supports exclude_tables")
-	case n.compression:
-		wanted = append(wanted, "a version that supports "+compressionFeature)
-	case n.certificates:
-		wanted = append(wanted, "a version that supports "+certificatesFeature)
-	case n.queueSink:
-		wanted = append(wanted, "a version that supports sink.queue")
-	case n.feature != "":
-		wanted = append(wanted, "a version that supports "+n.feature)
 	}
 
 	if len(wanted) == 0 {
@@ -318,12 +274,7 @@ func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.
 	}
 
 	task := r.task(&e.Pipeline)
-	d := &definition{resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(task), redactor: credential.Redactor(&task)}
-	if e.TableChanges.Any() {
-		d.needs.feature = tableChange
-		d.needs.excludedTables = d.needs.excludedTables || len(tableset.SourceOf(e.TableChanges.Initial).ExcludeTables) > 0
-	}
-	return d
+	return &definition{resolved: r, revision: e.Revision, needs: needsOf(r.spec), bytes: sizeOf(task), redactor: credential.Redactor(&task)}
 }
 
 // candidates returns all runtimes. A holder that this leader has not heard from gets a full lease, unless
@@ -396,12 +347,10 @@ func (p *plan) choose(current table.Holder, d *definition, user string) (best *c
 	}
 
 	var suitable *candidate // the first by name, so that the reason stays the same
-	outdated := false
 	for _, c := range p.candidates {
 		if c.isSuitable(d) && (suitable == nil || c.Name < suitable.Name) {
 			suitable = c
 		}
-		outdated = outdated || (c.presence == connected && c.Protocol < d.needs.protocol())
 		if c.accepts(d, user) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
 			best = c
 		}
@@ -414,7 +363,7 @@ func (p *plan) choose(current table.Holder, d *definition, user string) (best *c
 			"each suitable runtime has reached its limit of %d tasks or %d MiB of definitions (on %s, %s); start another one",
 			maxRuntimeTasks, maxRuntimeBytes>>20, suitable.Name, suitable.usage())
 	}
-	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn, outdated))
+	return nil, errs.New(errs.FailedPrecond, "%s", d.needs.unmet(p.builtIn))
 }
 
 func fillOf(u share.Usage) float64 { return float64(u.Used) / float64(max(u.Limit.Max, 1)) }

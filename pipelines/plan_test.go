@@ -24,11 +24,6 @@ func TestUnmetNeedsNameTheSettingsOfTheBuiltInRuntime(t *testing.T) {
 	require.Contains(t, reason(equipped, true), "with pipelines.runtime_labels and pipelines.runtime_plugins set")
 }
 
-func TestUnmetNeedsBlameNoVersionWithoutARuntime(t *testing.T) {
-	_, reason := (&plan{}).choose(table.Holder{}, &definition{needs: needs{feature: schemaFeature}}, "ann")
-	require.ErrorContains(t, reason, "no runtime is connected")
-}
-
 func TestAFullRuntimeTakesTheTaskOfASmallOwner(t *testing.T) {
 	holder := table.Holder{Runtime: "r1"}
 	full := &candidate{Runtime: api.Runtime{Name: "r1"}, presence: connected, tasks: make([]api.Task, maxRuntimeTasks)}

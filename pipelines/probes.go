@@ -40,8 +40,8 @@ func (p *probe) finish(result *api.ProbeResult) {
 
 type probeRequest struct {
 	Probe api.Probe     `json:"probe"`
-	Wait  time.Duration `json:"wait"`           // for a suitable runtime
-	User  string        `json:"user,omitempty"` // since clusterversion.LimitShares
+	Wait  time.Duration `json:"wait"` // for a suitable runtime
+	User  string        `json:"user,omitempty"`
 }
 
 func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.ProbeResult, error) {
@@ -50,10 +50,7 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		p.needs = needsOf(&p.Task.Spec)
 	}
 	if p.Kind == api.ProbeCleanup {
-		p.needs = needs{labels: p.needs.labels, certificates: p.needs.certificates} // it only connects to the source
-	}
-	if p.Kind == api.ProbeSchema {
-		p.needs.feature = schemaFeature
+		p.needs = needs{labels: p.needs.labels} // it only connects to the source
 	}
 	if err := l.addProbe(p); err != nil {
 		return nil, err
@@ -67,11 +64,8 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		}
 	}
 
-	placed, outdated := false, false
+	placed := false
 	err := l.await(ctx, shareOfDeadline(ctx, q.Wait), func() bool {
-		for _, r := range l.connectedRuntimes() {
-			outdated = outdated || r.Protocol < p.needs.protocol()
-		}
 		placed = l.placeProbe(p)
 		return placed
 	})
@@ -79,7 +73,7 @@ func (l *coordinator) runProbe(ctx context.Context, q *probeRequest) (*api.Probe
 		return nil, err
 	}
 	if !placed {
-		return nil, errs.New(errs.FailedPrecond, "%s", p.needs.unmet(l.deps.BuiltIn, outdated))
+		return nil, errs.New(errs.FailedPrecond, "%s", p.needs.unmet(l.deps.BuiltIn))
 	}
 
 	select {

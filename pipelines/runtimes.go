@@ -53,7 +53,7 @@ func (s *Service) Resume(ctx context.Context, r *api.Lease) (*api.Checkpoint, er
 		}
 		checkpoint = api.Checkpoint{
 			Batch: t.Batch, Position: bytes.Clone(t.Position), Complete: t.Complete,
-			Delivery: bytes.Clone(t.Delivery), KeepsDelivery: protocolOf(view) > 0,
+			Delivery: bytes.Clone(t.Delivery), KeepsDelivery: true,
 		}
 
 		e, err := table.Get(view, r.Pipeline)

@@ -6,12 +6,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 )
-
-// schemaFeature is unknown to nodes and runtimes of protocol 0.
-const schemaFeature = "printing the schema"
 
 // Schema returns the SQL that creates the tables of a pipeline's sink.
 func (s *Service) Schema(ctx context.Context, r *api.Ref) (*api.TargetSchema, error) {
@@ -23,9 +18,6 @@ func (s *Service) Schema(ctx context.Context, r *api.Ref) (*api.TargetSchema, er
 		return nil, err
 	}
 	if err := checkCopiesTables(&task.Spec); err != nil {
-		return nil, err
-	}
-	if err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error { return requireProtocol(view, schemaFeature) }); err != nil {
 		return nil, err
 	}
 

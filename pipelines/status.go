@@ -42,7 +42,7 @@ func (s *Service) load(view *state.View, e *table.Entry) (*described, error) {
 	}
 	_ = s.unseal(e.Name, spec) // the status names a missing key
 	hideAll(spec)
-	spec.KeepAMQP = shownKeepAMQP(keepsAMQP(e.KeepsAMQP, spec), spec, view.ClusterVersion())
+	spec.KeepAMQP = shownKeepAMQP(keepsAMQP(e.KeepsAMQP, spec), spec)
 
 	d := &described{
 		Pipeline: api.Pipeline{Name: e.Name, ID: e.ID, Revision: e.Revision, Spec: *spec, Desired: api.Running, Owner: e.Approval.Owner.User},

@@ -60,9 +60,6 @@ func (s *Service) Recopy(ctx context.Context, r *api.RecopyRequest) (*api.Pipeli
 }
 
 func (s *Service) checkRecopy(ctx context.Context, view *state.View, e *table.Entry, r *api.RecopyRequest) error {
-	if err := requireProtocol(view, "recopy"); err != nil {
-		return err
-	}
 	resolved, err := s.resolveStored(ctx, view, &e.Pipeline)
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sealed"
 	"nekoq/internal/share"
 	"nekoq/scheduling/api"
@@ -146,9 +145,7 @@ func (al *alerter) noticeBatch(v *state.View, alarms []table.Alarm, number uint6
 		if !matchesNotice(a, n) {
 			continue
 		}
-		if v.ClusterVersion() >= clusterversion.AlertDelivery {
-			sent.Alarms = append(sent.Alarms, a.Name)
-		}
+		sent.Alarms = append(sent.Alarms, a.Name)
 
 		withheld, err := isWithheld(v, a, n, silenced)
 		if err != nil {

@@ -148,7 +148,7 @@ func (al *alerter) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 	if a.URL, err = outgoing.RestoreURL("url", a.URL, old.URL); err != nil {
 		return err
 	}
-	sealer := sealed.Sealer{Keys: al.keys, ClusterVersion: view.ClusterVersion()}
+	sealer := sealed.Sealer{Keys: al.keys}
 	if a.URL, err = sealer.URL(alarmURLPurpose(a.Name), a.URL, ""); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -13,6 +12,7 @@ import (
 	"nekoq/services/memory"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 // checkApplyWork aborts an Apply if validating the jobs so far exceeded maxApplyWork, or if ctx has ended.
@@ -31,6 +31,9 @@ func checkApplyWork(ctx context.Context, jobs, work int) error {
 
 // Apply atomically creates and updates a list of jobs, optionally prunes other jobs, and returns the differences.
 func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applied, error) {
+	if err := wire.RequireSupportedClient(ctx, "apply jobs"); err != nil {
+		return nil, err
+	}
 	if len(req.Jobs) > api.MaxApply {
 		return nil, errs.New(errs.TooManyOps, "jobs: %d in one request, over the limit of %d; apply them in batches",
 			len(req.Jobs), api.MaxApply).
@@ -55,9 +58,6 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		}
 		j := &req.Jobs[i]
 		area := api.AreaOf(j.Area)
-		if err := keepNewFields(ctx, view, area, j.Name, &j.JobSpec); err != nil {
-			return nil, err
-		}
 		d, err := s.buildDefinition(ctx, view, area, j.Name, &j.JobSpec, &work)
 		if err != nil {
 			e := *errs.From(err)
@@ -96,7 +96,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 
 	// Leave the check to the applier in a transaction, where an earlier step may create what the jobs need.
 	if req.DryRun || !replica.IsStep(ctx) {
-		if job, err := set.Check(view, s.hasArea, view.ClusterVersion() >= clusterversion.Budgets); err != nil {
+		if job, err := set.Check(view, s.hasArea, true /* budgeted */); err != nil {
 			return nil, withJobIndex(s.hideJobs(ctx, err), job)
 		}
 	}

@@ -34,7 +34,7 @@ func (s *Service) buildDefinition(
 	if err := checkMetadata(spec); err != nil {
 		return nil, err
 	}
-	if err := s.checkEmail(spec.Email, r.ClusterVersion()); err != nil {
+	if err := s.checkEmail(spec.Email); err != nil {
 		return nil, err
 	}
 	spec, err := resolveOptions(r, area, name, spec)
@@ -52,7 +52,7 @@ func (s *Service) buildDefinition(
 	if err := s.setRules(&d.Rules, area, spec); err != nil {
 		return nil, err
 	}
-	if err := setStartWithin(&d.Rules, spec, r.ClusterVersion()); err != nil {
+	if err := setStartWithin(&d.Rules, spec); err != nil {
 		return nil, err
 	}
 	if err := s.checkHostsTarget(ctx, r, spec); err != nil {
@@ -61,7 +61,7 @@ func (s *Service) buildDefinition(
 	if err := setTarget(&d.Rules, area, spec); err != nil {
 		return nil, err
 	}
-	spent, err := checkTemplates(ctx, spec, r.ClusterVersion())
+	spent, err := checkTemplates(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +86,6 @@ func (s *Service) buildDefinition(
 // setSchedule validates a job's schedule, and copies it to d.
 func (s *Service) setSchedule(r state.Reader, d *table.Definition, input *api.Schedule) error {
 	input.Cron = schedule.WithoutDays(input.Cron)
-	if err := checkQuartzVersion(input, r.ClusterVersion()); err != nil {
-		return err
-	}
 	if err := checkNewCron(r, d.Area, d.Name, input); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/scheduling/internal/table"
@@ -99,16 +98,4 @@ func (ex *executor) handOverHostRuns() {
 			attempt.stop(errHandedOver)
 		}
 	}
-}
-
-// handedOverOutcome returns the outcome of an attempt that handOverHostRuns has ended.
-func (ex *executor) handedOverOutcome() uint8 {
-	outcome := table.Lost
-	_ = ex.withView(ex.ctx, func(v *state.View) error {
-		if v.ClusterVersion() >= clusterversion.HandedOverRuns {
-			outcome = table.HandedOver
-		}
-		return nil
-	})
-	return outcome
 }

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
@@ -32,12 +31,9 @@ const (
 )
 
 // checkEmail validates the email option of a job.
-func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
+func (s *Service) checkEmail(e *api.Email) error {
 	if e == nil {
 		return nil
-	}
-	if clusterVersion < clusterversion.AlertDelivery {
-		return state.ErrVersionTooOld("email", clusterversion.AlertDelivery, clusterVersion)
 	}
 	var problems errs.Limits
 	parseEnum(&problems, "email.on", e.On, api.EmailOnOutput, api.EmailOnFailure, api.EmailAlways)

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/runlog"
@@ -279,8 +278,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	} else {
 		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
 		actsOutside = a.spec.Target.HTTP != nil || a.spec.Target.Command != nil
-		wouldBeLost := a.failsWhenLost() && v.ClusterVersion() < clusterversion.HandedOverRuns
-		canHandOver = a.spec.Target.Hosts != nil && !wouldBeLost
+		canHandOver = a.spec.Target.Hosts != nil
 		a.dropLargeDefinition()
 	}
 
@@ -338,7 +336,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	case errors.Is(context.Cause(ctx), errLeaseEnding):
 		end.Outcome, end.Reason = table.Lost, errLeaseEnding.Error()
 	case errors.Is(context.Cause(ctx), errHandedOver):
-		end.Outcome, end.Reason = ex.handedOverOutcome(), errHandedOver.Error()
+		end.Outcome, end.Reason = table.HandedOver, errHandedOver.Error()
 	case errors.Is(timeoutCtx.Err(), context.DeadlineExceeded):
 		end.Outcome, end.Reason = table.TimedOut, "timed out after "+timeout.String()
 		if lost {

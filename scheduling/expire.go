@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -49,9 +48,6 @@ func (sc *scheduler) expireRuns(ctx context.Context, now uint64) (more bool) {
 
 	var payload table.Expire
 	err := sc.withView(ctx, func(v *state.View) (err error) {
-		if v.ClusterVersion() < clusterversion.StartDeadlines {
-			return nil
-		}
 		if sc.checks == nil {
 			sc.checks = loadChecks(v, now)
 		}

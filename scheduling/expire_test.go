@@ -428,23 +428,14 @@ func TestStartWithinLimitsTheCatchUpAfterAnOutage(t *testing.T) {
 }
 
 func TestStartWithinIsValidated(t *testing.T) {
-	for _, c := range []struct {
-		within  time.Duration
-		version uint32
-		want    errs.Code
-	}{
-		{-time.Second, clusterversion.StartDeadlines, errs.InvalidArgument},
-		{api.MinStartWithin - 1, clusterversion.StartDeadlines, errs.InvalidArgument},
-		{api.MaxStartWithin + 1, clusterversion.StartDeadlines, errs.InvalidArgument},
-		{time.Minute, clusterversion.StartDeadlines - 1, errs.VersionTooOld},
-	} {
-		err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: operation.Duration(c.within)}, c.version)
-		require.True(t, errs.Has(err, c.want), "%+v: %v", c, err)
+	for _, within := range []time.Duration{-time.Second, api.MinStartWithin - 1, api.MaxStartWithin + 1} {
+		err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: operation.Duration(within)})
+		require.True(t, errs.Has(err, errs.InvalidArgument), "%s: %v", within, err)
 	}
 }
 
 func TestStartWithinNamesItsLimits(t *testing.T) {
-	err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: seconds(1) / 2}, clusterversion.StartDeadlines)
+	err := setStartWithin(&table.Rules{}, &api.JobSpec{StartWithin: seconds(1) / 2})
 	require.Equal(t, "1s to 87600h", errs.From(err).Details[0].Limit)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
@@ -70,6 +71,13 @@ func (b *bench) set(t require.TestingT, name string, spec *api.JobSpec) {
 	defer view.Release()
 	d, err := b.s.buildDefinition(context.Background(), view, "default", name, spec, new(int))
 	require.NoError(t, err)
+
+	// A job that is stored at an older version comes from a release that did not know the options.
+	if view.ClusterVersion() < clusterversion.JobOptions {
+		d.Rules.ApplyToWaiting = nil
+		d.Definition, err = b.s.encodeSpec(context.Background(), view, "default", name, spec)
+		require.NoError(t, err)
+	}
 	b.apply(t, table.KindSet, &table.Set{Jobs: []table.Definition{*d}})
 }
 

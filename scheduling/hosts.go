@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -75,8 +74,6 @@ func (s *Service) checkHostsTarget(ctx context.Context, r state.Reader, spec *ap
 	switch {
 	case t == nil:
 		return nil
-	case r.ClusterVersion() < clusterversion.Hosts:
-		return state.ErrVersionTooOld("target.hosts", clusterversion.Hosts, r.ClusterVersion())
 	case s.outside.Hosts == nil:
 		return errHostsDisabled
 	case (t.Command == "") == (t.Type == ""):

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -33,28 +32,14 @@ type HostAttempt struct {
 	Series   string    // a host finishes earlier commands of the series before it begins this one; "" for none
 }
 
-// lateResults returns nil unless the hosts service and all nodes support them.
-func (ex *executor) lateResults(ctx context.Context) (late LateResults, err error) {
-	err = ex.withView(ctx, func(v *state.View) error {
-		if v.ClusterVersion() >= clusterversion.LateResults {
-			late, _ = ex.outside.Hosts.(LateResults)
-		}
-		return nil
-	})
-	return late, err
-}
-
 // commandFor returns the command that decides an attempt. That is a new one, unless the command of an
 // earlier attempt has succeeded meanwhile.
 func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.HostsTarget, timeout time.Duration) (uint64, error) {
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
 	key := fmt.Sprintf("run %s, attempt %d", a.vars.Run, a.run.Attempt-a.run.Losses)
 
-	late, err := ex.lateResults(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if late == nil {
+	late, ok := ex.outside.Hosts.(LateResults)
+	if !ok {
 		return ex.outside.Hosts.Dispatch(ctx, key, target)
 	}
 
@@ -65,7 +50,7 @@ func (ex *executor) commandFor(ctx context.Context, a *assignment, target *api.H
 	}
 
 	var earlier []table.TrackedCommand
-	err = ex.withView(ctx, func(v *state.View) (err error) {
+	err := ex.withView(ctx, func(v *state.View) (err error) {
 		earlier, err = table.CommandsOf(v, a.key)
 		return err
 	})

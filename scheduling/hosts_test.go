@@ -128,7 +128,7 @@ func TestHostsTargetOverNodeLoss(t *testing.T) {
 		})
 		wait.Within(t, time.Minute, "the job has a run", func() error {
 			leader := g.WaitLeader()
-			if _, err := leader.Replica.Propose(t.Context(), state.SetClusterVersion(2)); err != nil {
+			if _, err := leader.Replica.Propose(t.Context(), state.SetClusterVersion(state.MaxClusterVersion)); err != nil {
 				return err
 			}
 			s := g.of(leader)

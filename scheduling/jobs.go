@@ -18,6 +18,7 @@ import (
 	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
+	"nekoq/services/wire"
 )
 
 func uint64Key(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
@@ -95,7 +96,7 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 		return nil, err
 	}
 	spec = hideSecrets(spec)
-	fillOptions(spec, head, v.ClusterVersion())
+	fillOptions(spec, head)
 	out := &api.Job{
 		Area:    head.Area,
 		Name:    head.Name,
@@ -136,23 +137,19 @@ func (s *Service) GetJob(ctx context.Context, req *api.JobRequest) (*api.Job, er
 
 // SetJob creates or changes a job.
 func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
-	if !dropsNewFields(ctx) {
-		return s.setJob(ctx, req)
-	}
-
-	view, err := s.view(ctx, false /* stale */)
-	if err != nil {
-		return nil, err
-	}
-	err = keepNewFields(ctx, view, api.AreaOf(req.Area), req.Job, &req.JobSpec)
-	view.Release()
-	if err != nil {
-		return nil, err
+	if tooOld := wire.RequireSupportedClient(ctx, "update a job"); tooOld != nil {
+		exists, err := replica.Read(ctx, s.replica, replica.Linearizable, func(view *state.View) bool {
+			_, exists := table.FindJob(view, api.AreaOf(req.Area), req.Job)
+			return exists
+		})
+		if err != nil || exists {
+			return nil, cmp.Or(err, tooOld)
+		}
 	}
 	return s.setJob(ctx, req)
 }
 
-// setJob stores the definition in req, without the help for older clients.
+// setJob stores the definition in req, whichever client has asked for that.
 func (s *Service) setJob(ctx context.Context, req *api.SetJobRequest) (*api.Job, error) {
 	area := api.AreaOf(req.Area)
 	view, err := s.view(ctx, false /* stale */) // hidden secrets and unset options come from the newest version
@@ -411,8 +408,8 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 			spec, err = decryptSpec(s.keys, area, req.Job, concealLike(newest, stored.Definition))
 		}
 		if err == nil {
-			concealURLLike(newest, spec)                // decrypting has undone this
-			fillOptions(spec, head, v.ClusterVersion()) // unset ones would keep the values that are to be undone
+			concealURLLike(newest, spec) // decrypting has undone this
+			fillOptions(spec, head)      // unset ones would keep the values that are to be undone
 		}
 		return err
 	})

@@ -3,7 +3,6 @@ package scheduling
 import (
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/state"
@@ -68,12 +67,8 @@ func (o *option) valueIn(stored *api.JobSpec, isStrict bool) bool {
 	return o.implied(stored, isStrict)
 }
 
-// fillOptions gives a stored definition the options that it lacks. Below clusterversion.JobOptions it adds none,
-// because an older node would reject them when a client writes the job back through it.
-func fillOptions(stored *api.JobSpec, head *table.Head, version uint32) {
-	if version < clusterversion.JobOptions {
-		return
-	}
+// fillOptions gives a stored definition the options that it lacks.
+func fillOptions(stored *api.JobSpec, head *table.Head) {
 	for _, o := range options {
 		if field := o.field(stored); field != nil {
 			*field = new(o.valueIn(stored, head.StrictDefaults))
@@ -85,14 +80,12 @@ func fillOptions(stored *api.JobSpec, head *table.Head, version uint32) {
 type jobBefore struct {
 	stored   *api.JobSpec // nil for a new job
 	isStrict bool         // table.Head.StrictDefaults, which a new job is about to get
-	version  uint32       // of the cluster
 }
 
 func readJobBefore(r state.Reader, area, name string) (jobBefore, error) {
-	version := r.ClusterVersion()
 	job, exists := table.FindJob(r, area, name)
 	if !exists {
-		return jobBefore{isStrict: version >= clusterversion.StartDeadlines, version: version}, nil
+		return jobBefore{isStrict: true}, nil
 	}
 
 	head, _, err := table.ReadHead(r, job)
@@ -100,7 +93,7 @@ func readJobBefore(r state.Reader, area, name string) (jobBefore, error) {
 		return jobBefore{}, err
 	}
 	_, stored, err := readSpec(r, job, head.Version)
-	return jobBefore{stored: stored, isStrict: head.StrictDefaults, version: version}, err
+	return jobBefore{stored: stored, isStrict: head.StrictDefaults}, err
 }
 
 // valueAfter returns the value that an option has once the job is defined by sent.
@@ -110,8 +103,6 @@ func (b jobBefore) valueAfter(o *option, sent *api.JobSpec) bool {
 		return false
 	case o.isSetIn(sent):
 		return **o.field(sent)
-	case b.version < clusterversion.JobOptions:
-		return o.implied(sent, b.isStrict)
 	case b.stored == nil || o.field(b.stored) == nil:
 		return o.forNewJob(sent)
 	}
@@ -136,16 +127,13 @@ func resolveOptions(r state.Reader, area, name string, sent *api.JobSpec) (*api.
 		}
 
 		// A definition that lacks an option goes on without it for as long as it can. Otherwise applying the same
-		// file, or an export, would create a version, and older nodes could not apply the command.
+		// file, or an export, would create a version.
 		value := before.valueAfter(o, sent)
 		isImplied := value == o.implied(sent, before.isStrict)
 		wasLacking := before.stored != nil && !o.isSetIn(before.stored)
-		switch {
-		case isImplied && (wasLacking || before.version < clusterversion.JobOptions):
+		if isImplied && wasLacking {
 			*field = nil
-		case before.version < clusterversion.JobOptions:
-			return nil, state.ErrVersionTooOld(o.name, clusterversion.JobOptions, before.version)
-		default:
+		} else {
 			*field = &value
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
-	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
@@ -28,7 +27,7 @@ func (b *deadlineBench) shown() (api.JobSpec, uint64) {
 	_, spec, err := readSpec(view, 1, head.Version)
 	require.NoError(b.t, err)
 
-	fillOptions(spec, head, view.ClusterVersion())
+	fillOptions(spec, head)
 	return *spec, head.Version
 }
 
@@ -76,9 +75,7 @@ func TestAJobOfAnyAgeBehavesLikeANewOneWithItsShownDefinition(t *testing.T) {
 			old := newDeadlineBench(t).upgradeTo(created)
 			old.setMinutely(spec)
 
-			// Neither the original nor the shown definition is a change, before the upgrade or after it.
-			mixed, _ := old.shown()
-			old.setMinutely(mixed)
+			// Neither the original nor the shown definition is a change after the upgrade.
 			shown, _ := old.upgradeTo(clusterversion.JobOptions).shown()
 			old.setMinutely(spec)
 			old.setMinutely(shown)
@@ -129,24 +126,6 @@ func TestAJobThatIsChangedToAQueueKeepsItsRuns(t *testing.T) {
 				require.Equal(t, new(false), shown.Misfire.ApplyToWaiting)
 			}
 		}
-	}
-}
-
-func TestAClusterWithOlderNodesStoresNoOption(t *testing.T) {
-	view := newDeadlineBench(t).upgrade().m.View()
-	defer view.Release()
-	specWith := func(waiting, bound *bool) *api.JobSpec {
-		return &api.JobSpec{Misfire: api.Misfire{ApplyToWaiting: waiting}, Target: api.Target{Hosts: &api.HostsTarget{BoundToRun: bound}}}
-	}
-
-	stored, err := resolveOptions(view, "default", "job", specWith(new(true), new(true)))
-	require.NoError(t, err)
-	require.Equal(t, specWith(nil, nil), stored)
-
-	for field, spec := range map[string]*api.JobSpec{"apply_to_waiting": specWith(new(false), nil), "bound_to_run": specWith(nil, new(false))} {
-		_, err := resolveOptions(view, "default", "job", spec)
-		require.True(t, errs.Has(err, errs.VersionTooOld), "%s: %v", field, err)
-		require.ErrorContains(t, err, field)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"text/template/parse"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/lazyregexp"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/escape"
@@ -22,7 +21,6 @@ import (
 	"nekoq/services/memory"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
-	"nekoq/services/state"
 )
 
 // templateVars holds the variables of a run that templates can read.
@@ -49,7 +47,7 @@ type texts struct {
 	args                                     []*text
 	bytes                                    int // estimated memory of the templates
 	params                                   paramUse
-	hasLookups, usesRaw                      bool
+	hasLookups                               bool
 }
 
 // actionPattern matches the {{…}} actions in a template.
@@ -192,22 +190,19 @@ func compileTexts(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err err
 		t.body = compileOne("target.hosts.input", spec.Target.Hosts.Input)
 		t.args = compileList("target.hosts.args", spec.Target.Hosts.Args)
 	}
-	t.bytes, t.params, t.hasLookups, t.usesRaw = c.memory(), c.params, c.lookups > 0, c.usesRaw
+	t.bytes, t.params, t.hasLookups = c.memory(), c.params, c.lookups > 0
 	return t, err
 }
 
 // checkTemplates compiles the texts of a definition and renders them for sample runs. It returns the
 // cost, in the units of a budget.
-func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint32) (work int, err error) {
+func checkTemplates(ctx context.Context, spec *api.JobSpec) (work int, err error) {
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
 
 	t, err := compileTexts(scratch, spec)
 	if err != nil {
 		return 0, err
-	}
-	if t.usesRaw && clusterVersion < clusterversion.RawTemplates {
-		return 0, state.ErrVersionTooOld("the template function raw", clusterversion.RawTemplates, clusterVersion)
 	}
 
 	sampleDue := time.Unix(0, 0).UTC()

@@ -128,14 +128,6 @@ func TestMissingParameters(t *testing.T) {
 	}
 }
 
-func TestRawNeedsAnUpgradedCluster(t *testing.T) {
-	spec := &api.JobSpec{Target: api.Target{Worker: &api.WorkerTarget{Input: `{{.Job | raw}}`}}}
-	_, err := checkTemplates(t.Context(), spec, 1)
-	require.ErrorContains(t, err, "upgrade and start all nodes")
-	_, err = checkTemplates(t.Context(), spec, 2)
-	require.NoError(t, err)
-}
-
 func TestLegacyTemplatesKeepWorking(t *testing.T) {
 	b := newBench(t, t.TempDir()+"/state", time.Unix(1_800_000_000, 0))
 	defer func() { require.NoError(t, b.m.Close()) }()

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -47,8 +46,8 @@ func (s *Service) awaitRun(ctx context.Context, req *api.RunRequest) (*api.Run, 
 }
 
 // keepLongResult adds a worker's output to its result, if the history would cut it.
-func (s *Service) keepLongResult(ctx context.Context, end *table.AttemptResult, output string) {
-	if end.Outcome != table.Succeeded || !table.MayBeTruncated(output) || !s.hasVersion(ctx, clusterversion.RunResults) {
+func keepLongResult(end *table.AttemptResult, output string) {
+	if end.Outcome != table.Succeeded || !table.MayBeTruncated(output) {
 		return
 	}
 	end.Long = table.LongResult{

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
@@ -250,7 +249,7 @@ func (s *Service) checkRunParams(ctx context.Context, start *table.Start, params
 
 // pinDefinition makes start fail if its job changes after the first view in which the job is authorized.
 func (s *Service) pinDefinition(start *table.Start, v *state.View) {
-	if start.Authorized == 0 && !auth.AllowsAll(s.auth) && v.ClusterVersion() >= clusterversion.RunUsers {
+	if start.Authorized == 0 && !auth.AllowsAll(s.auth) {
 		start.Authorized = v.Revision()
 	}
 }
@@ -274,19 +273,14 @@ func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run,
 	})
 }
 
-// startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
+// startRun submits a manual run.
 func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracecontext.Trace) (started table.Started, err error) {
-	if trace.IsZero() || !s.hasVersion(ctx, clusterversion.TracedRuns) {
+	if trace.IsZero() {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, start)
 	} else {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStartTraced, &table.StartTraced{Start: *start, Trace: trace})
 	}
 	return started, err
-}
-
-func (s *Service) hasVersion(ctx context.Context, want uint32) bool {
-	version, err := replica.Read(ctx, s.replica, replica.Stale, (*state.View).ClusterVersion)
-	return err == nil && version >= want
 }
 
 // KillRun cancels a run or part. It does not wait for a running attempt to stop.
@@ -316,7 +310,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 	s.explainTimeout(ctx, &end)
-	s.keepLongResult(ctx, &end, req.Output)
+	keepLongResult(&end, req.Output)
 	if err := s.verifyKilled(ctx, &end); err != nil {
 		return nil, err
 	}

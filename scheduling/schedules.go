@@ -194,9 +194,6 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 		return nil, errs.New(errs.InvalidArgument, "schedule: specify a schedule, or a job that has one").With(errs.Detail{Field: "schedule"})
 	}
 
-	if err := checkQuartzVersion(input, view.ClusterVersion()); err != nil {
-		return nil, err
-	}
 	if err := checkNewCron(view, area, req.Job, input); err != nil {
 		return nil, err
 	}

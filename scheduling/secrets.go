@@ -131,7 +131,7 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 		return nil, err
 	}
 
-	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: r.ClusterVersion()}
+	sealer := sealed.Sealer{Keys: s.keys}
 	spec, err = mapSealed(spec, func(name, text string) (string, error) {
 		return encrypterOf(sealer, name)(secretPurpose(area, job, name), text, encrypted[name])
 	})
@@ -331,7 +331,7 @@ func alarmURLPurpose(name string) string { return "alarm/" + name + "/url" }
 // Reseal supports key rotation. It yields each row that has secrets under an older key or in plain text,
 // encrypted with the current key.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
-	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: v.ClusterVersion()}
+	sealer := sealed.Sealer{Keys: s.keys}
 	more, err := true, error(nil)
 	scanErr := table.ScanVersions(v, func(key []byte, head *table.Head, version *table.Version) bool {
 		var changed bool

@@ -4,16 +4,14 @@ import (
 	"context"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 )
 
 // setStartWithin validates start_within, and copies it to rules.
-func setStartWithin(rules *table.Rules, spec *api.JobSpec, version uint32) error {
+func setStartWithin(rules *table.Rules, spec *api.JobSpec) error {
 	if spec.StartWithin == 0 {
 		return nil
 	}
@@ -23,16 +21,7 @@ func setStartWithin(rules *table.Rules, spec *api.JobSpec, version uint32) error
 	if len(problems) > 0 {
 		return problems[0]
 	}
-	if version < clusterversion.StartDeadlines {
-		return state.ErrVersionTooOld("start_within", clusterversion.StartDeadlines, version)
-	}
 	return nil
-}
-
-// confirmsRuns reports whether the caller is a worker that polls as soon as it has received a run. Older Go clients
-// and CLIs take up to a third of their lease for that, so their silence proves nothing.
-func confirmsRuns(ctx context.Context) bool {
-	return !wire.ClientPredates(ctx, wire.MessagesWithStartWithin)
 }
 
 // findConfirmations returns a progress report for each unconfirmed run that a worker lists without progress.
@@ -117,7 +106,7 @@ func missedResult(k table.RunKey, run *table.Run, deadline table.Deadline) table
 // hostDeadline returns until when an attempt may wait for offline hosts. Retries have no deadline.
 func hostDeadline(v *state.View, k table.RunKey, run *table.Run) (table.Deadline, error) {
 	none := table.Deadline{At: table.Never}
-	if run.Attempt-run.Losses > 1 || v.ClusterVersion() < clusterversion.StartDeadlines {
+	if run.Attempt-run.Losses > 1 {
 		return none, nil
 	}
 	head, plan, exists, err := table.ReadJob(v, k.Job)

@@ -130,7 +130,6 @@ type compiler struct {
 	commands  int
 	lookups   int // reads of parameters and labels
 	params    paramUse
-	usesRaw   bool
 }
 
 // memory estimates the size of the compiled templates in bytes.
@@ -153,8 +152,6 @@ func (c *compiler) meter(nodes ...parse.Node) (err error) {
 			if method != "" {
 				n.Pipe.Cmds = append(n.Pipe.Cmds, commandNode(n.Pos, methodNode(n.Pos, method)))
 			}
-		case *parse.IdentifierNode:
-			c.usesRaw = c.usesRaw || n.Ident == "raw"
 		case *parse.IfNode:
 			err = c.meter(n.Pipe, n.List, n.ElseList)
 		case *parse.WithNode:

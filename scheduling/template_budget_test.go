@@ -51,7 +51,7 @@ func TestCheckingTemplatesReservesMemory(t *testing.T) {
 	check := func(input string) error {
 		budget := memory.NewBudget(4 << 20)
 		ctx := memory.NewContext(t.Context(), &memory.Account{Budget: budget})
-		_, err := checkTemplates(ctx, &api.JobSpec{Target: api.Target{Worker: &api.WorkerTarget{Input: input}}}, 2)
+		_, err := checkTemplates(ctx, &api.JobSpec{Target: api.Target{Worker: &api.WorkerTarget{Input: input}}})
 		used, _ := budget.Usage()
 		require.Zero(t, used)
 		return err

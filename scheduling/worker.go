@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -50,10 +49,8 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if s.hasVersion(ctx, clusterversion.RunUsers) {
-		h.Owner = caller
-	}
-	h.Confirms = s.hasVersion(ctx, clusterversion.WorkerDeadlines) && confirmsRuns(ctx)
+	h.Owner = caller
+	h.Confirms = true
 
 	lease := s.cfg.Load().WorkerLease
 	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,
@@ -65,8 +62,8 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 		Worker:       api.FormatWorker(joined.Holder, area),
 		Lease:        operation.Duration(lease),
 		KillGrace:    operation.Duration(s.cfg.Load().KillGrace),
-		TraceContext: s.hasVersion(ctx, clusterversion.TracedRuns),
-		Deadlines:    s.hasVersion(ctx, clusterversion.WorkerDeadlines),
+		TraceContext: true,
+		Deadlines:    true,
 	}, nil
 }
 
@@ -239,7 +236,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 			return err
 		}
 		s.explainTimeout(ctx, &end)
-		s.keepLongResult(ctx, &end, req.Done[i].Output)
+		keepLongResult(&end, req.Done[i].Output)
 		if err := s.verifyKilled(ctx, &end); err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 
 	"nekoq/mq/amqp"
 	"nekoq/server/internal/clientport"
-	"nekoq/server/internal/format3"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
@@ -20,7 +19,7 @@ func newClientPort(n *node) *clientport.Listener {
 	door, m := n.inbound.Door(compNative), wiremetrics.New(n.metrics, compNative)
 	s := clientport.New(n.clientMux, wire.ServerOptions{
 		Door: compNative, Limits: n.cfg.Native.Limits, Room: door.Memory, Requests: door.Requests, Rates: door.Rates,
-		Screen: format3.ScreenClient, Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
+		Authenticate: n.authn.ClientPort, Hello: handshake{n}.serverInfo, Restrict: handshake{n}.restrict,
 		Behind: n.lag.isOutdated, After: m.After, Logger: n.log,
 	}, door, func() bool { return auth.AllowsAll(n.auth) })
 	m.Connections(s.Conns)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/command"
 	"nekoq/services/replica"
@@ -32,7 +31,6 @@ func keepTime(ctx context.Context, n *node) {
 		}
 		step, recorded := state.LastClockStep(v)
 		gap := time.Duration(n.clock.Now().UnixNano() - v.Time())
-		version := v.ClusterVersion()
 		v.Release()
 		if n.clock.Now().Sub(time.Unix(0, step.To)).Abs() < state.LargeStep && step.To != logged {
 			logged = step.To
@@ -45,8 +43,6 @@ func keepTime(ctx context.Context, n *node) {
 
 		var cmd command.Command
 		switch {
-		case version < clusterversion.ClockSteps:
-			return leader.Wait()
 		case gap < -state.BackStep:
 			cmd = state.ClockBack()
 		case !recorded || gap > idleTickInterval || held >= holdTickInterval:

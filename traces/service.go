@@ -21,7 +21,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/alerts"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -104,10 +103,6 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 		Disk:          d.Disk,
 		Clock:         d.Clock,
 		Logger:        d.Logger,
-		MayDowngrade: func() bool {
-			version, _ := replica.Read(context.Background(), d.Replica, replica.Stale, (*state.View).ClusterVersion) // 0 if it is unknown
-			return version < clusterversion.BackgroundCalls
-		},
 	})
 	if err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -194,17 +193,12 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 	}, nil
 }
 
-// revertCommand converts a store revision to a key revision. During an upgrade, it also checks the condition
-// in place of the applier, which misses only a simultaneous change.
+// revertCommand converts a store revision to a key revision.
 func (s *Service) revertCommand(ctx context.Context, req *api.RollbackRequest) (*table.RevertCommand, error) {
 	c := &table.RevertCommand{Span: req.Span, Revision: req.Revision, UnchangedSince: req.IfUnchangedSince}
 	return c, replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) (err error) {
 		if req.StoreRevision != 0 {
 			c.Revision, err = table.KeyRevisionAt(v, req.StoreRevision)
-		}
-		if err == nil && c.UnchangedSince != 0 && v.ClusterVersion() < clusterversion.ConditionalRevert {
-			_, err = c.DryRun(v)
-			c.UnchangedSince = 0
 		}
 		return err
 	})

@@ -7,7 +7,7 @@
 //	if tx.AtLeastVersion(clusterversion.DeadLetterIndex) {
 //
 // The value of a released constant never changes, because logs and backups are replayed with it.
-// Version 1 has all that is not listed.
+// Version 1 has all that is not listed. A constant goes when no code needs it any more; see Floor.
 package clusterversion
 
 // Latest is the newest version that this binary supports.
@@ -20,7 +20,6 @@ const (
 	Budgets              = 2 // the work of one command is bounded; see state.Tx.Budgeted
 	IdempotencyKeys      = 2 // the header Idempotency-Key
 	BoundedSessions      = 2 // the results that sessions keep have a size limit
-	ComparableErrors     = 2 // the content hash can be compared although sessions hold errors
 	RuntimeRole          = 2 // the built-in role of pipeline runtimes
 	RulesForMoreServices = 2 // the kinds of rules for the services of this version, and rules with via grpc
 
@@ -40,21 +39,19 @@ const (
 	WebhookOptions      = 2 // the options and the status of a webhook
 
 	// The other services.
-	Hosts        = 2 // the commands of hosts, apps and packages, and jobs that run on hosts
-	Pipelines    = 2 // the commands of pipelines
-	RawTemplates = 2 // the function raw in the templates of jobs
-	TracedRuns   = 2 // a run of a job continues its caller's trace
-	Traces       = 2 // the commands of traces
+	Hosts      = 2 // the commands of hosts, apps and packages, and jobs that run on hosts
+	Pipelines  = 2 // the commands of pipelines
+	TracedRuns = 2 // a run of a job continues its caller's trace
+	Traces     = 2 // the commands of traces
 )
 
 // Version 3, of release b4c2d681.
 const (
 	// The platform.
-	AlertDelivery       = 3 // email, reminders and silences, for alert rules and jobs
-	ImportedAccounts    = 3 // users and tokens record that a migration created them
-	Migrations          = 3 // the commands of nekoq migrate
-	MoreAlertConditions = 3 // alerts on stalled pipelines and failed backups
-	Owners              = 3 // stored work records its owner, and stays within the owner's permissions
+	AlertDelivery    = 3 // email, reminders and silences, for alert rules and jobs
+	ImportedAccounts = 3 // users and tokens record that a migration created them
+	Migrations       = 3 // the commands of nekoq migrate
+	Owners           = 3 // stored work records its owner, and stays within the owner's permissions
 
 	// Messaging.
 	AMQP         = 3 // AMQP with its names and rules, publishing straight to a queue, and batched trims
@@ -75,8 +72,6 @@ const (
 	Batches            = 4 // state.KindBatch
 	ClockSteps         = 4 // the state records steps of the clock, and timers allow for them
 	CreateOnly         = 4 // state.KindAbsent, the guard of a write that must not replace anything
-	EncryptedFields    = 4 // secrets in URLs and message headers are encrypted
-	LargeCommands      = 4 // commands of more than 15 MiB
 	OwnerCredentials   = 4 // an owner includes the credential that applied the work
 	RabbitMQAccounts   = 4 // rules on virtual hosts, and RabbitMQ's accounts
 	ReadReplicas       = 4 // members that never vote
@@ -98,8 +93,6 @@ const (
 	ConditionalRollback = 4 // RollBackApp.IfLatest
 	EtcdLeaseHolders    = 4 // the holder of a lease needs no permission on its keys to use it through etcd's API
 	IDLeaseOwners       = 4 // appliers compare a client's claim on IDs with what it has leased
-	InstanceOwners      = 4 // the clients of discovery have owners, and the secrets of health checks are encrypted
-	PipelineAccept      = 4 // the option accept of a pipeline
 	RunUsers            = 4 // a worker records its owner, and a start the revision at which it was authorized
 )
 
@@ -137,18 +130,14 @@ const (
 	WaitingMessages    = 5 // a delayed exchange is not unused while messages wait in it, and its dead letters close no cycle
 
 	// The other services.
-	ConfigDependants     = 5 // a change of a configuration item is checked against the items that refer to it
-	ConfigReview         = 5 // a group of configuration items can require that a second user publishes
-	InstanceClients      = 5 // a persistent instance records the client that registered it
-	KeyHistoryShares     = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
-	LateResults          = 5 // a host's result replaces the outcome that a timeout has assumed
-	PipelineCertificates = 5 // version 2 of the protocol of pipeline runtimes, with client certificates and larger credentials
-	QuartzSchedules      = 5 // a job's schedule can be an expression of Quartz
-	ResumedCounters      = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
-	SessionChecks        = 5 // a Consul session ends with its health checks
-	StaleDrafts          = 5 // scheduled releases and canaries keep the release that they were prepared from
-	StartDeadlines       = 5 // a run that has waited too long for its start ends as missed
-	WorkerDeadlines      = 5 // a worker reports that it has stopped an attempt at its timeout, or for its lease
+	ConfigDependants = 5 // a change of a configuration item is checked against the items that refer to it
+	ConfigReview     = 5 // a group of configuration items can require that a second user publishes
+	InstanceClients  = 5 // a persistent instance records the client that registered it
+	KeyHistoryShares = 5 // a quota counts the history of its keys, and one prefix cannot fill the store
+	LateResults      = 5 // a host's result replaces the outcome that a timeout has assumed
+	ResumedCounters  = 5 // releases of apps, epochs of pipelines and the history of jobs allow for a restore's jump
+	StaleDrafts      = 5 // scheduled releases and canaries keep the release that they were prepared from
+	StartDeadlines   = 5 // a run that has waited too long for its start ends as missed
 )
 
 // Version 6, of release 431f3cf7a.
@@ -158,22 +147,16 @@ const (
 	HolderDeadlines    = 6 // a take can set a minimum timeout, and a hold records the consumer's ID for its take
 	MessageStates      = 6 // a hold records when its state began, and a message can be retried or rejected by its ID
 	MQTTCandidates     = 6 // a publish skips the subscribers that have no allow rule for its topic
-	Piggybacking       = 6 // the leader can hold takes and acknowledgements for the entry of the next publish
 	QueueAgeAlerts     = 6 // an alert rule can watch the age of a queue's oldest message
 	QueueDeduplication = 6 // a queue has a dedupe_window, and a publish straight to it can have IDs and a delay
 
 	// The other services.
 	AppliedDefinitions = 6 // an app records the definition that was last applied, also if that started no release
-	BackgroundCalls    = 6 // span metrics keep the calls that a service makes outside any request apart from its requests
 	DeferredEmail      = 6 // a recipient whom the SMTP server defers gets a queue of its own, and a test clears a delivery error
-	ExcludedTables     = 6 // version 3 of the protocol of pipeline runtimes, with the option exclude_tables
-	HandedOverRuns     = 6 // a stopping node passes a run on hosts to another one, even with on_lost: fail
 	JobOptions         = 6 // options of a job say what applies to its waiting runs, and to commands that outlast their runs
-	KafkaCompression   = 6 // an option of a Kafka sink chooses its compression
 	PipelineAMQPOption = 6 // an option of a pipeline says whether it keeps AMQP messages as they are
 	RunResults         = 6 // a run keeps its worker's whole result
 	SetCounters        = 6 // a counter can be set, or wait for that after a restore; one that is new or was set skips nothing
-	StopMainFirst      = 6 // version 2 of the protocol of agents, with the option stop.main_first of an app
 )
 
 // Version 7, of release 0.8.0.

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/share"
 	"nekoq/internal/sleep"
 	"nekoq/services/clock"
@@ -70,7 +69,7 @@ func (s *Store) Begin(ctx context.Context, user, key string, requestHash []byte)
 	copy(a.Key.User[:], mac(nil, "user", []byte(user)))
 	copy(a.Key.Name[:], mac([]byte(user), "key", []byte(key)))
 
-	view, err := s.view(ctx)
+	view, _, err := s.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -95,23 +94,6 @@ func (s *Store) Begin(ctx context.Context, user, key string, requestHash []byte)
 		return a, err
 	}
 	return nil, state.ErrKeyReused
-}
-
-// view returns a linearizable view of a cluster that supports idempotency keys. A new cluster
-// reaches that version a moment after its first election.
-func (s *Store) view(ctx context.Context) (*state.View, error) {
-	const attempts, pause = 10, 100 * time.Millisecond
-	for range attempts {
-		view, _, err := s.Replica.View(ctx, replica.Linearizable)
-		if err != nil || view.ClusterVersion() >= clusterversion.IdempotencyKeys {
-			return view, err
-		}
-		view.Release()
-		if !sleep.On(ctx, s.Clock, pause) {
-			return nil, errs.From(ctx.Err())
-		}
-	}
-	return nil, state.ErrVersionTooOld("the header Idempotency-Key", clusterversion.IdempotencyKeys, 1)
 }
 
 // checkQuota rejects a new key if the stored responses of its user, or of all users, have reached their limit.

@@ -228,12 +228,10 @@ type Kind string
 
 // The kinds, as the server labels connections in its log.
 const (
-	NATS          Kind = "cid"
-	WebSocket     Kind = "wid"
-	MQTT          Kind = "mid"
-	MQTTWebSocket Kind = "mid_ws"
-	Route         Kind = "rid"
-	LeafNode      Kind = "lid"
+	NATS      Kind = "cid"
+	WebSocket Kind = "wid"
+	Route     Kind = "rid"
+	LeafNode  Kind = "lid"
 )
 
 // KindOf returns the protocol of a client. Only its label, "ADDRESS - KIND:ID", reveals that.

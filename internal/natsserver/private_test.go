@@ -36,7 +36,7 @@ func TestLinknamesHaveTheServersSignatures(t *testing.T) {
 	}
 
 	checked := 0
-	for _, f := range append(functionsIn(t, "*.go"), functionsIn(t, "../../mq/broker/internal/legacymqtt/*.go")...) {
+	for _, f := range functionsIn(t, "*.go") {
 		if f.Body == nil {
 			directive := strings.Fields(f.Doc.List[len(f.Doc.List)-1].Text)
 			require.Equal(t, theirs[directive[2]], signatureOf(f), f.Name.Name)
@@ -202,7 +202,7 @@ func TestKindOf(t *testing.T) {
 	kinds := make(chan Kind, 1)
 	srv := start(t, newServer(t, server.Options{
 		ServerName: "n", StoreDir: t.TempDir(),
-		Websocket: server.WebsocketOpts{Host: "127.0.0.1", Port: -1, NoTLS: true}, MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: -1},
+		Websocket: server.WebsocketOpts{Host: "127.0.0.1", Port: -1, NoTLS: true},
 		CustomClientAuthentication: authFunc(func(c server.ClientAuthentication) bool {
 			kinds <- KindOf(c)
 			return false
@@ -211,15 +211,13 @@ func TestKindOf(t *testing.T) {
 	state, err := srv.Varz(nil)
 	require.NoError(t, err)
 
-	const natsConnect, mqttConnect = "CONNECT {\"name\":\" - rid:1\"}\r\n", "\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01a"
+	const natsConnect = "CONNECT {\"name\":\" - rid:1\"}\r\n"
 	for want, c := range map[Kind]struct {
 		port          int
 		path, connect string
 	}{
-		NATS:          {state.Port, "", natsConnect},
-		MQTT:          {state.MQTT.Port, "", mqttConnect},
-		WebSocket:     {state.Websocket.Port, "/", natsConnect},
-		MQTTWebSocket: {state.Websocket.Port, "/mqtt", mqttConnect},
+		NATS:      {state.Port, "", natsConnect},
+		WebSocket: {state.Websocket.Port, "/", natsConnect},
 	} {
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", c.port))
 		require.NoError(t, err)

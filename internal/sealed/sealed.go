@@ -8,24 +8,17 @@ import (
 	"regexp"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/outgoing"
 	"nekoq/services/seal"
 )
 
 var ciphertext = regexp.MustCompile(`^sealed:[A-Za-z0-9+/]{60,}`)
 
-// Sealer encrypts fields. They stay plain text while the cluster is older than Since, or has no key.
-type Sealer struct {
-	Keys           *seal.Keyring
-	ClusterVersion uint32
-}
+// Sealer encrypts fields. They stay plain text while the cluster has no key.
+type Sealer struct{ Keys *seal.Keyring }
 
 // Text returns the stored form of a secret. It returns old, the field's last value, if that has the same content.
 func (s Sealer) Text(purpose, plain, old string) (string, error) {
-	if s.ClusterVersion < clusterversion.EncryptedFields {
-		return plain, nil
-	}
 	stored, err := s.Keys.SealText(purpose, plain, ciphertext.FindString(old))
 	if errors.Is(err, seal.ErrNoKey) {
 		return plain, nil

@@ -5,21 +5,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/seal"
 )
 
-func TestAURLIsEncryptedOnceEveryNodeCanDecryptIt(t *testing.T) {
+func TestAURLIsEncryptedOnceThereIsAKey(t *testing.T) {
 	const url = "https://ann:hunter2@shop.example/close"
 	keys := seal.NewKeyring(seal.NewKey())
-	for _, s := range []Sealer{{keys, clusterversion.EncryptedFields - 1}, {seal.NewKeyring(), clusterversion.EncryptedFields}} {
-		stored, err := s.Renew("a", url, s.URL)
-		require.NoError(t, err)
-		require.Equal(t, url, stored)
-	}
+	keyless := Sealer{seal.NewKeyring()}
+	stored, err := keyless.Renew("a", url, keyless.URL)
+	require.NoError(t, err)
+	require.Equal(t, url, stored)
 
-	s, stored := Sealer{keys, clusterversion.EncryptedFields}, url
-	for range 2 { // an upgrade, and a rotation
+	s := Sealer{keys}
+	for range 2 { // the first encryption, and a rotation
 		renewed, err := s.Renew("a", stored, s.URL)
 		require.NoError(t, err)
 		require.NotEqual(t, stored, renewed)

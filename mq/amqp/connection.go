@@ -52,7 +52,7 @@ type connection struct {
 	// The handshake sets these fields.
 	host         atomic.Pointer[openedHost]
 	session      *session.Session
-	holder       holderID
+	holder       uint64 // identifies the connection in holds, because its channels crash together
 	user         string // the authenticated user, or the name that the client gave if authentication is off
 	clientName   string
 	capabilities capabilities

@@ -4,29 +4,16 @@ import (
 	"context"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // contentHeaderOverhead is the size of a header frame without its properties.
 const contentHeaderOverhead = frame.Overhead + 12
-
-// holderID identifies a connection in holds, because its channels crash together.
-type holderID uint64
-
-// at returns the identity for a take, or 0 while the cluster is too old for one.
-func (id holderID) at(view *state.View) uint64 {
-	if view.ClusterVersion() < clusterversion.PrefetchedMessages {
-		return 0
-	}
-	return uint64(id)
-}
 
 // toDeliver converts a taken message. The result has no tags, and aliases stored.
 func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *queuetable.Entry, encoded []byte) (frame.BasicDeliver, error) {
@@ -107,13 +94,7 @@ func (ch *channel) basicGet(m *frame.BasicGet) error {
 		return frame.PreconditionFailed.Errorf("the channel has reached the limit of %d unacknowledged messages; acknowledge some", maxUnacked)
 	}
 
-	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
-	if err != nil {
-		return err
-	}
-	getter := queuetable.Receiver{Name: getterName, MaxMessages: 1, Holder: c.holder.at(view)}
-	view.Release()
-
+	getter := queuetable.Receiver{Name: getterName, MaxMessages: 1, Holder: c.holder}
 	get := amqptable.Deliver{Queue: queue, Client: c.session.Client(), Receivers: []queuetable.Receiver{getter}}
 	for {
 		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, queue)

@@ -320,7 +320,7 @@ func (d *dispatcher) plan(mayHold bool) (takePlan, error) {
 		ready += spareMessages
 	}
 	candidates := d.consumers.next(use.Active, int(min(ready, queuetable.MaxTake)))
-	receivers := assign(view, take, candidates, ready)
+	receivers := assign(take, candidates, ready)
 	if len(receivers) == 0 && len(candidates) > 0 && ready > 0 {
 		d.wake() // another queue has just used their channel's credit
 	}
@@ -393,7 +393,7 @@ func (d *dispatcher) awaitTurn(view *state.View) (overdue bool) {
 }
 
 // assign reserves credit for the ready messages in round robin, and adds the consumers that got any to the take.
-func assign(view *state.View, take *amqptable.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
+func assign(take *amqptable.Deliver, candidates []*consumer, ready uint64) (receivers []*consumer) {
 	for left := min(ready, queuetable.MaxTake); left > 0 && len(candidates) > 0; {
 		next := candidates[:0]
 		for _, c := range candidates {
@@ -410,7 +410,7 @@ func assign(view *state.View, take *amqptable.Deliver, candidates []*consumer, r
 
 	for _, c := range receivers {
 		take.Receivers = append(take.Receivers, queuetable.Receiver{
-			Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room()), Holder: c.ch.conn.holder.at(view),
+			Name: c.tag, MaxMessages: uint64(c.reserved), MaxBytes: uint64(c.room()), Holder: c.ch.conn.holder,
 		})
 	}
 	return receivers

@@ -65,12 +65,7 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 
 	demands := permission.ToDeclareExchange(name, &d.Exchange)
 	toCreate := permission.ToCreateExchange(name, &d.Exchange)
-	err = c.ensure(amqptable.KindDeclareExchange, d, demands, toCreate...)
-	if errs.Has(err, errs.VersionTooOld) && !d.Delayed { // during an upgrade; the table is only for reading back
-		d.Arguments = nil
-		return c.ensure(amqptable.KindDeclareExchange, d, demands, toCreate...)
-	}
-	return err
+	return c.ensure(amqptable.KindDeclareExchange, d, demands, toCreate...)
 }
 
 func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {

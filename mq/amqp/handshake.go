@@ -161,7 +161,7 @@ func (c *connection) open() error {
 	if c.session, err = c.listener.sessions.Join(c.reading); err != nil {
 		return c.exception(err, m)
 	}
-	c.holder = holderID(queuetable.HolderOf(fmt.Sprint(Name, c.session.Client())))
+	c.holder = queuetable.HolderOf(fmt.Sprint(Name, c.session.Client()))
 
 	c.out.send(0, &frame.ConnectionOpenOk{})
 	return nil

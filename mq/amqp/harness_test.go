@@ -11,12 +11,9 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/internal/clusterversion"
 	access "nekoq/services/access/api"
 	"nekoq/services/operation"
-	"nekoq/services/replica"
 	"nekoq/services/testkit/loopback"
-	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
 
@@ -48,21 +45,7 @@ func startBroker(t *testing.T, changes ...func(*configs.Config)) *broker {
 // startCluster starts three nodes, and waits for the latest cluster version.
 func startCluster(t *testing.T, changes ...func(*configs.Config)) *nodes.Cluster {
 	t.Helper()
-	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) { configure(t, changes)(&n.Config) }})
-	for _, n := range c.Nodes {
-		awaitVersion(t, n, clusterversion.AMQPManagement)
-	}
-	return c
-}
-
-func awaitVersion(t *testing.T, n *nodes.Node, version uint32) {
-	t.Helper()
-	wait.For(t, "the cluster version", func() bool {
-		view, _, err := n.App.Replica().View(t.Context(), replica.Stale)
-		require.NoError(t, err)
-		defer view.Release()
-		return view.ClusterVersion() >= version
-	})
+	return nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) { configure(t, changes)(&n.Config) }})
 }
 
 func brokerOn(t *testing.T, n *nodes.Node) *broker { return &broker{Node: n, t: t} }

@@ -26,7 +26,7 @@ func (d *dispatcher) planHeld(view *state.View, take *amqptable.Deliver, active 
 		return nil
 	}
 
-	receivers = assign(view, take, d.consumers.next(active, spareMessages), spareMessages)
+	receivers = assign(take, d.consumers.next(active, spareMessages), spareMessages)
 	if len(receivers) > 0 {
 		d.takenAtHold = new(taken)
 	}

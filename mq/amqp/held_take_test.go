@@ -7,7 +7,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/services/operation"
 	"nekoq/services/state"
@@ -29,13 +28,10 @@ type steadyQueue struct {
 	ch       *amqp091.Channel // of the producer
 }
 
-// steadyQueueInCluster starts a cluster of a version, or of the latest for 0.
-func steadyQueueInCluster(t *testing.T, version uint32) *steadyQueue {
+func steadyQueueInCluster(t *testing.T) *steadyQueue {
 	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
 		configure(t, nil)(&n.Config)
-		n.Deps.ClusterVersion = version
 	}})
-	time.Sleep(5 * time.Second) // for the cluster version
 	c.Network().SetLatency(hop)
 	producer := brokerOn(t, c.Followers()[0])
 	return &steadyQueue{brokerOn(t, c.Followers()[1]), c, producer, producer.queueOfNumbers(0, nil)}
@@ -47,7 +43,7 @@ func inBothModes(t *testing.T, test func(*testing.T, *steadyQueue)) {
 		b := startBroker(t)
 		test(t, &steadyQueue{b, nil, b, b.queueOfNumbers(0, nil)})
 	})
-	virtual.Run(t, "cluster", func(t *testing.T) { test(t, steadyQueueInCluster(t, 0)) })
+	virtual.Run(t, "cluster", func(t *testing.T) { test(t, steadyQueueInCluster(t)) })
 }
 
 func (q *steadyQueue) publish() {
@@ -116,14 +112,6 @@ func TestSteadyStreamCostsOneEntryPerMessage(t *testing.T) {
 	})
 }
 
-func TestNothingIsHeldBeforeTheUpgrade(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, clusterversion.Piggybacking-1)
-		require.InDelta(t, 3, q.entriesPerMessage(q.subscribeWithPrefetch(10, nil)), 0.2)
-		require.Zero(t, q.cluster.Metric(nodes.HeldTakes)+q.cluster.Metric(nodes.HeldAcks))
-	})
-}
-
 func TestHeldTakeIsWithdrawnWhenItsConsumerLeaves(t *testing.T) {
 	for name, leave := range map[string]func(*subscriber) error{
 		"cancel": func(s *subscriber) error { return s.Cancel("c", false) },
@@ -174,7 +162,7 @@ func TestHeldTakeDelaysNoMessage(t *testing.T) {
 
 func TestNodesTakeTurnsWithHeldTakes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, 0)
+		q := steadyQueueInCluster(t)
 		var all []*subscriber
 		for _, b := range []*broker{brokerOn(t, q.cluster.Leader()), q.producer, q.broker, q.broker} {
 			all = append(all, b.subscribeWithPrefetch(0, nil))
@@ -279,7 +267,7 @@ func requireAtOnce(t *testing.T, call func()) {
 
 func TestIdleConsumerCausesNoCalls(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, 0)
+		q := steadyQueueInCluster(t)
 		calls := func() float64 {
 			time.Sleep(2 * time.Second) // longer than a hold
 			before := q.cluster.Metric("nekoq_peer_calls_total")

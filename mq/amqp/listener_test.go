@@ -10,7 +10,6 @@ import (
 	"nekoq/configs"
 	"nekoq/mq/amqp"
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/server"
 	maintenance "nekoq/services/maintenance/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -43,27 +42,6 @@ func TestOnlyAServedLocalSwitchTakesTheDefaultPort(t *testing.T) {
 
 		b.Config.AMQP.Listen = "127.0.0.1:5672"
 		require.Error(t, b.TryStart(), "an explicit address must be free")
-	})
-}
-
-func TestClientsAreRefusedUntilAllNodesAreUpgraded(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
-		var b *broker
-		for i, id := range []string{"n1", "n2"} { // n3 never reports its version
-			cfg := nodes.Config(t)
-			configure(t, nil)(&cfg)
-			cfg.Mode, cfg.Insecure, cfg.Node.ID = configs.ModeCluster, true, id
-			cfg.Cluster.Peer.Listen, cfg.Cluster.Peer.Advertise = addrs[i], addrs[i]
-			cfg.Cluster.Peer.Peers = []string{"n1=" + addrs[0], "n2=" + addrs[1], "n3=" + addrs[2]}
-			b = brokerOn(t, nodes.New(t, cfg, server.Deps{}).Start())
-		}
-		b.WaitReady()
-
-		r := b.rawSocket().logIn(b.login())
-		expect[*frame.ConnectionTune](r)
-		r.send(0, &frame.ConnectionTuneOk{}, &frame.ConnectionOpen{VirtualHost: "/"})
-		r.expectClose(frame.NotImplemented, "cluster version 3 is required for AMQP")
 	})
 }
 

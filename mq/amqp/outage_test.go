@@ -7,7 +7,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
@@ -80,23 +79,19 @@ func TestQueueExpiryBeginsAgainAfterAnOutage(t *testing.T) {
 }
 
 func TestQueueExpiryBeginsAgainAfterALostQuorum(t *testing.T) {
-	for _, version := range []uint32{clusterversion.AMQP, clusterversion.OutageTimers - 1, clusterversion.OutageTimers} {
-		virtual.Test(t, func(t *testing.T) {
-			c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
-				configure(t, nil)(&n.Config)
-				n.Deps.ClusterVersion = version
-			}})
-			b := brokerOn(t, c.Leader())
-			time.Sleep(5 * time.Second) // for the cluster version
-			b.storeInExpiringQueue()
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+			configure(t, nil)(&n.Config)
+		}})
+		b := brokerOn(t, c.Leader())
+		b.storeInExpiringQueue()
 
-			for _, n := range c.Followers() {
-				c.Cut(n)
-			}
-			time.Sleep(2 * queueLifetime)
-			c.Heal()
-			c.Leader()
-			b.requireWholeLifetime()
-		})
-	}
+		for _, n := range c.Followers() {
+			c.Cut(n)
+		}
+		time.Sleep(2 * queueLifetime)
+		c.Heal()
+		c.Leader()
+		b.requireWholeLifetime()
+	})
 }

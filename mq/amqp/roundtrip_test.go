@@ -14,7 +14,6 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/pipelines"
 	pipelinesapi "nekoq/pipelines/api"
@@ -300,51 +299,6 @@ func TestOnlyAStoredPipelineMayReadAnExchange(t *testing.T) {
 	})
 }
 
-func TestUpgradeChangesNoMessageOfAnExistingPipeline(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-			configure(t, []func(*configs.Config){withPipelines})(&n.Config)
-			n.Deps.ClusterVersion = clusterversion.ForwardedAMQP - 1
-		}}).Leader()
-		awaitVersion(t, node, clusterversion.ForwardedAMQP-1)
-		s := siteOn(brokerOn(t, node))
-		user, _ := s.login()
-		s.pipeline("old", inToOut)
-
-		delivered := func() (all []amqp091.Publishing) {
-			for _, m := range []amqp091.Publishing{fullMessage(user), bareMessage(user), structuredEvent(user)} {
-				s.send("in", m)
-				got := publishingOf(s.get("out"))
-				require.NotEmpty(t, got.Headers["ce-id"])
-
-				// These can differ between any two messages.
-				delete(got.Headers, "ce-id")
-				delete(got.Headers, "ce-time")
-				delete(got.Headers, "ce-nekoqpath")
-				all = append(all, got)
-			}
-			return all
-		}
-		before := delivered()
-
-		node.Stop()
-		node.Deps.ClusterVersion = 0
-		node.Start().WaitReady()
-		awaitVersion(t, node, clusterversion.ForwardedAMQP)
-		s.ch = s.channel()
-		s.pipeline("old", inToOut+`, "steps": [{"filter": {"specversion": ["1.0"]}}]`)
-		time.Sleep(time.Minute) // until the runtime has learnt of the version
-		require.Equal(t, before, delivered())
-		require.True(t, call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "old"}).ConvertsAMQP)
-		require.Equal(t, new(false), call(s.broker, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "old"}).Spec.KeepAMQP)
-
-		s.pipeline("old", `"source": {"queue": "in"}, "sink": {"queue": "out"}`)
-		time.Sleep(time.Minute)
-		s.send("in", fullMessage(user))
-		require.Equal(t, fullMessage(user), publishingOf(s.get("out")))
-	})
-}
-
 func TestKeepAMQPIsTrueFalseOrUnset(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startSite(t)
@@ -387,22 +341,6 @@ func TestKeepAMQPIsTrueFalseOrUnset(t *testing.T) {
 		}
 
 		require.ErrorContains(t, pipelineOf(t, "p", toQueue+`, "keep_amqp": false`).Validate(), "use sink.topic")
-	})
-}
-
-func TestKeepAMQPChangesOnlyAfterTheUpgrade(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-			configure(t, []func(*configs.Config){withPipelines})(&n.Config)
-			n.Deps.ClusterVersion = clusterversion.PipelineAMQPOption - 1
-		}}).Leader()
-		awaitVersion(t, node, clusterversion.PipelineAMQPOption-1)
-		s := siteOn(brokerOn(t, node))
-
-		s.pipeline("p", inToOut+`, "keep_amqp": true`)
-		s.pipeline("p", inToOut+`, "keep_amqp": true, "parallel": 2`)
-		_, err := client.Call(t.Context(), node.Client(), &pipelinesapi.Apply, pipelineOf(t, "p", inToOut+`, "keep_amqp": false`))
-		require.Equal(t, errs.VersionTooOld, errs.CodeOf(err), err)
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
@@ -16,7 +15,6 @@ import (
 
 func (b *broker) limitDeliveries(rate, maxUnacked int64) {
 	b.t.Helper()
-	awaitVersion(b.t, b.Node, clusterversion.DeliveryLimits)
 	q := call(b, &api.GetQueue, &api.GetQueueRequest{Queue: "q"})
 	q.Rate = rate
 	q.MaxUnacked = maxUnacked

@@ -227,9 +227,9 @@ type Group struct {
 
 	OldestDue *time.Time `json:"oldest_due,omitempty" doc:"Time since which the oldest message has been due: its publish, the end of its delay, or its redrive or replay. Running, retrying and blocked messages count, and dead letters do not."`
 
-	Drops *Drops `json:"drops,omitempty" doc:"Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason."`
+	Drops *Drops `json:"drops,omitempty" doc:"Why the group has dropped messages or dead letters, if it has. Drops from before the reasons were recorded have none."`
 
-	KeepsDeadLetters bool `json:"keeps_dead_letters,omitempty" doc:"Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or before cluster version 7."`
+	KeepsDeadLetters bool `json:"keeps_dead_letters,omitempty" doc:"Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or until an upgrade is finalized."`
 }
 
 // Drops explains the counter Dropped of a consumer group.

@@ -54,7 +54,7 @@ var (
 	SkipMQTTImport = operation.Call[SkipMQTTImportRequest, MQTTImport]{
 		Name: "mq.mqtt_import_skip", Method: 0x0588, Effect: operation.Write, Route: "POST " + route + "/mqtt/import/skip",
 		Summary: "Skip an unreadable stream in the import of MQTT's state",
-		Text:    "After an upgrade from cluster version 3, MQTT opens once its streams are imported. What is left of a skipped stream is not imported, and the stream is kept.",
+		Text:    "If old data has the sessions in streams of nats-server, MQTT opens once those are imported. What is left of a skipped stream is not imported, and the stream is kept.",
 		Needs:   func(*SkipMQTTImportRequest) []auth.Demand { return onListener(auth.Admin) },
 	}
 )
@@ -70,12 +70,12 @@ type MQTTRequest struct{}
 // MQTT has the totals of all nodes.
 type MQTT struct {
 	Address          string      `json:"address,omitempty" doc:"Address of the responding node's MQTT listener. Absent if that is off."`
-	Import           MQTTImport  `json:"import" doc:"Import of the state that nats-server kept below cluster version 4."`
+	Import           MQTTImport  `json:"import" doc:"Import of the state that old data has in streams of nats-server."`
 	Sessions         uint64      `json:"sessions" doc:"Number of sessions."`
 	Connected        uint64      `json:"connected" doc:"Number of sessions whose client is connected."`
 	Subscriptions    uint64      `json:"subscriptions" doc:"Number of subscriptions."`
 	Retained         uint64      `json:"retained" doc:"Number of retained messages."`
-	RetainedBytes    uint64      `json:"retained_bytes" doc:"Their size in bytes, as the limit counts it. It is 0 below cluster version 5."`
+	RetainedBytes    uint64      `json:"retained_bytes" doc:"Their size in bytes, as the limit counts it."`
 	MaxRetainedBytes uint64      `json:"max_retained_bytes" doc:"Value of mq.mqtt.total_retained_bytes."`
 	Backlog          MQTTBacklog `json:"backlog" doc:"All backlogs together. A message that several share counts once towards the bytes."`
 }

@@ -285,7 +285,11 @@ func (s *supervisor) ownRouteAddr() string {
 
 const peerTimeout = 2 * time.Second
 
-
+// isConnected reports whether the server has a route to every other member.
+func (s *supervisor) isConnected() bool {
+	srv := s.running.CurrentServer()
+	return srv != nil && srv.NumRemotes() >= len(s.deps.Cluster.Members())-1
+}
 
 // reloadRoutes changes the routes of the running server without a restart.
 func (s *supervisor) reloadRoutes(urls []*url.URL) error {

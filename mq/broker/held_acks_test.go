@@ -8,11 +8,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/server"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -43,21 +40,9 @@ func (n *node) awaitAcked(queue string, messages uint64) {
 }
 
 // startClusterOfOne returns a node that counts its held commands, which a LocalSwitch does not.
-func startClusterOfOne(t *testing.T, version uint32) (*nodes.Cluster, *node) {
-	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-		enableNATS(&n.Config)
-		n.Deps.ClusterVersion = version
-	}})
-	n := &node{t, c.Nodes[0].App, c.Nodes[0].Client()}
-	n.awaitVersion(version)
-	return c, n
-}
-
-func (n *node) awaitVersion(version uint32) {
-	wait.For(n.t, "the cluster version", func() bool {
-		current, err := replica.Read(n.t.Context(), n.app.Replica(), replica.Stale, (*state.View).ClusterVersion)
-		return err == nil && current >= version
-	})
+func startClusterOfOne(t *testing.T) (*nodes.Cluster, *node) {
+	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) { enableNATS(&n.Config) }})
+	return c, &node{t, c.Nodes[0].App, c.Nodes[0].Client()}
 }
 
 func TestSteadyNATSStreamCostsOneEntryPerMessage(t *testing.T) {
@@ -69,7 +54,6 @@ func TestSteadyNATSStreamCostsOneEntryPerMessage(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) {
 		var followers []*node
 		for _, n := range startThree(t) {
-			n.awaitVersion(clusterversion.Piggybacking)
 			if !n.app.Replica().IsLeader() {
 				followers = append(followers, n)
 			}
@@ -110,7 +94,7 @@ func requireOneEntryPerMessage(t *testing.T, producer, consumer *node) {
 
 func TestAckIsHeldOnlyIfNothingWaitsForIt(t *testing.T) {
 	t.Parallel()
-	c, n := startClusterOfOne(t, clusterversion.Piggybacking)
+	c, n := startClusterOfOne(t)
 	requireNotHeld := func(queue string, ack error) {
 		t.Helper()
 		require.NoError(t, ack)
@@ -134,17 +118,6 @@ func TestAckIsHeldOnlyIfNothingWaitsForIt(t *testing.T) {
 	require.NoError(t, n.deliverOne(n.consumerOf("plain", api.QueueSpec{})).Ack())
 	n.awaitAcked("plain", 1)
 	wait.For(t, "the acknowledgement was held", func() bool { return c.Metric(nodes.HeldAcks) == 1 })
-}
-
-func TestNoAckIsHeldBeforeTheUpgrade(t *testing.T) {
-	t.Parallel()
-	c, n := startClusterOfOne(t, clusterversion.Piggybacking-1)
-	consumer := n.consumerOf("work", api.QueueSpec{})
-	for i := range uint64(3) {
-		require.NoError(t, n.deliverOne(consumer).Ack())
-		n.awaitAcked("work", i+1)
-	}
-	require.Zero(t, c.Metric(nodes.HeldAcks))
 }
 
 func TestStoppingNodeStoresItsHeldAcks(t *testing.T) {

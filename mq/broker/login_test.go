@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/configs"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker"
 	"nekoq/server"
@@ -70,7 +71,7 @@ func TestStartingAndStoppingNodesRejectNoValidClient(t *testing.T) {
 // A reload checks every connection again, even one that has sent no credential yet.
 func TestReloadRejectsNoClientBeforeItsLogin(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, server.Deps{})
+	n := startNode(t, server.Deps{}, func(*configs.Config) {})
 	n.enableAuth()
 	door := server.Find[*broker.Door](n.app)
 

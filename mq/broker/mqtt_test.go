@@ -1,30 +1,21 @@
 package broker_test
 
 import (
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
 	"nekoq/mq/api"
-	"nekoq/mq/broker"
 	"nekoq/server"
-	"nekoq/services/clock"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
-	"nekoq/test/nodes"
 )
-
-
 
 // device is a client of MQTT 3.1.1.
 type device struct {
@@ -72,11 +63,6 @@ func (d *device) publishQoS1(topic, text string) {
 	require.Equal(d.t, "\x40\x02"+packetID, d.exchange(0x32, mqttText(topic)+packetID+text))
 }
 
-func (d *device) publishQoS2(topic, text string) {
-	require.Equal(d.t, "\x50\x02"+packetID, d.exchange(0x34, mqttText(topic)+packetID+text))
-	require.Equal(d.t, "\x70\x02"+packetID, d.exchange(0x62, packetID))
-}
-
 // takeTexts takes and acknowledges count messages.
 func (n *node) takeTexts(queue string, count int) (texts []string) {
 	n.t.Helper()
@@ -89,29 +75,6 @@ func (n *node) takeTexts(queue string, count int) (texts []string) {
 	}
 	return texts
 }
-
-
-
-// A full queue rejects messages that were already acknowledged to the device. They block no other topic,
-// survive a restart, and arrive when the queue has space.
-// resume connects with a persistent session.
-func resume(t *testing.T, addr, token string) *device {
-	d := &device{t: t}
-	wait.For(t, "the device is let in", func() bool {
-		var err error
-		d.Conn, err = net.Dial("tcp", addr)
-		require.NoError(t, err)
-		conn := d.Conn
-		t.Cleanup(func() { _ = conn.Close() })
-		ack := d.exchange(0x10, mqttText("MQTT")+"\x04\xc0\x00\x3c"+mqttText("a.device")+mqttText("device")+mqttText(token))
-		return ack[0] == 0x20 && ack[3] == 0
-	})
-	return d
-}
-
-
-
-
 
 func TestMQTTOverWebSocketOnAnyPath(t *testing.T) {
 	t.Parallel()
@@ -132,15 +95,6 @@ func TestMQTTOverWebSocketOnAnyPath(t *testing.T) {
 		require.Equal(t, "mqtt", response.Header.Get("Sec-WebSocket-Protocol"), path)
 	}
 }
-
-type clockAhead struct {
-	clock.Clock
-	by atomic.Int64
-}
-
-func (c *clockAhead) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
-
-
 
 func TestMQTTDoesNotAcknowledgeWhatIsTooLargeForAnEventLog(t *testing.T) {
 	t.Parallel()

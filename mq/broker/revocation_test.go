@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -255,3 +256,10 @@ func TestGRPCSubscriptionEndsWithItsPermission(t *testing.T) {
 	require.Len(t, taken, 1)
 	require.EqualValues(t, 1, taken[0].Attempt)
 }
+
+type clockAhead struct {
+	clock.Clock
+	by atomic.Int64
+}
+
+func (c *clockAhead) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }

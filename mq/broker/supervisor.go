@@ -10,7 +10,6 @@ import (
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/filter"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
@@ -36,7 +35,7 @@ type supervisor struct {
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
 	routes      *proxy.Routes
-	routesPort  int  // as advertised
+	routesPort  int // as advertised
 	reservedFDs int
 
 	readReplica atomic.Bool // the server runs without JetStream; see voters.go

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/mqtttable"
@@ -52,7 +51,6 @@ func (s *Service) expireSessions(ctx context.Context, _ uint64) {
 func (s *Service) sweep(ctx context.Context, from string) (next string, _ error) {
 	abandoned := mqtttable.Abandoned{Lifetime: s.cfg.sessionLifetime()}
 	err := s.read(ctx, replica.Stale, func(view *state.View) error {
-
 		now := s.now(view)
 		read := 0
 		return statetable.Scan(view, mqtttable.Sessions, []byte(from), nil, func(id []byte, session mqtttable.Session) bool {

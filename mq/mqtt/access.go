@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/permission"
@@ -236,7 +235,6 @@ func (s *Service) coverageOf(sub *subscription, previous mqtttable.Coverage) mqt
 	}
 	return mqtttable.Whole
 }
-
 
 // addCaller adds the owner and the will to op.
 func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/testkit/virtual"
@@ -145,39 +144,6 @@ func TestResumedSubscriptionFollowsANarrowerPermission(t *testing.T) {
 			require.Equal(t, "readable", b.connect(ann).receive().Payload, filter)
 		})
 	}
-}
-
-func TestSubscriptionFromBeforeTheUpgradeStoresEveryMessage(t *testing.T) {
-	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTTRules-1)
-	call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "orders"})
-	b.connect(lasting("m7", mqtt.Options{})).subscribe("#", 1).leave()
-	b.upgrade()
-
-	ann := lasting("m7", b.addUser("ann", "allow admin system/mq/*"))
-	b.connect(ann).subscribe("#", 1).leave()
-	b.setRules("ann", "allow read key/other")
-	b.connect(ann).leave()
-
-	b.connect(mqtt.Options{}).publish("orders/1", "meanwhile")
-	b.setRules("ann", "allow admin system/mq/*", "allow read topic/orders")
-	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
-}
-
-func TestSubscriptionFromBeforeTheUpgradeOutlastsANarrowerPermission(t *testing.T) {
-	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTTRules-1)
-	b.connect(lasting("m7", mqtt.Options{})).subscribe("cmd/#", 1).leave()
-	b.upgrade()
-
-	ann := lasting("m7", b.addUser("ann", "allow read mqtt"))
-	b.connect(ann).leave()
-	b.setRules("ann", "allow read mqtt/cmd/ann")
-	b.connect(ann).subscribe("cmd/#", 1).leave()
-
-	b.connect(mqtt.Options{}).publish("cmd/bob", "meanwhile")
-	b.setRules("ann", "allow read mqtt")
-	require.Equal(t, "meanwhile", b.connect(ann).receive().Payload)
 }
 
 func TestWideFilterFollowsGrantsAndRevocations(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -98,16 +97,6 @@ func TestMembersGetWhatTheirFiltersAllow(t *testing.T) {
 		first.expectNothing(time.Second)
 		second.expectNothing(time.Second)
 	})
-}
-
-func TestWideSharedFilterWaitsForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTTPassOn-1)
-	call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "jobs"})
-
-	d := b.connect(b.addUser("ann", "allow read topic/jobs")).subscribe("#", 1).subscribe("$share/g/jobs/#", 1)
-	require.Equal(t, notAuthorized, d.trySubscribe("$share/g/#", 1))
-	b.connect(mqtt.Options{}).subscribe("$share/g/#", 1)
 }
 
 func TestRevokedFilter(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/replica"
@@ -128,4 +127,3 @@ func (l *Listener) readPosition(ctx context.Context) (position uint64, _ error) 
 	})
 	return position, err
 }
-

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/mq/internal/availability"
 	"nekoq/mq/internal/table/mqtttable"

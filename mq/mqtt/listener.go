@@ -8,10 +8,8 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/session"
@@ -23,8 +21,6 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -81,7 +77,6 @@ type Listener struct {
 	running sync.WaitGroup // the goroutines that end with ctx
 	serving sync.WaitGroup // the accept loop and the connections
 
-
 	mu       sync.Mutex
 	lastID   uint64
 	open     map[uint64]*connection
@@ -137,7 +132,6 @@ func (l *Listener) accept() {
 
 // Serve serves a connection until it has closed.
 func (l *Listener) Serve(socket net.Conn) {
-
 	c := newConnection(l, socket)
 	if !l.add(c) {
 		_ = socket.Close()
@@ -146,7 +140,6 @@ func (l *Listener) Serve(socket net.Conn) {
 	defer l.remove(c)
 	c.serve()
 }
-
 
 func (l *Listener) add(c *connection) bool {
 	l.mu.Lock()

@@ -1,24 +1,18 @@
 package mqtt_test
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
-	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
-	"nekoq/test/nodes"
 )
 
 func TestFirstLevelNamesATopic(t *testing.T) {
@@ -182,81 +176,4 @@ func TestPublisherMaySendControlCharacters(t *testing.T) {
 
 	sender.Close()
 	expect(watcher)
-}
-
-// startAtVersion returns a cluster of one node that stays at an older cluster version until upgrade is called.
-func startAtVersion(t *testing.T, version uint32) *broker {
-	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-		configure(t, []func(*configs.Config){withNATS(t)})(&n.Config)
-		n.Deps.ClusterVersion = version
-	}})
-	b := &broker{Node: c.Leader(), t: t}
-	b.awaitProtocol(mqtt.Options{Version: 4})
-	return b
-}
-
-func (b *broker) upgrade() {
-	b.Stop()
-	b.Deps.ClusterVersion = 0
-	b.Start().WaitReady()
-	wait.For(b.t, "the cluster version has risen", func() bool {
-		return strings.Contains(b.get("/v1/system/cluster"), fmt.Sprintf(`"cluster_version":%d`, state.MaxClusterVersion))
-	})
-	b.awaitProtocol(mqtt.Options{})
-}
-
-func (b *broker) awaitProtocol(o mqtt.Options) {
-	wait.For(b.t, "MQTT is open", func() bool {
-		d, ack, err := mqtt.Open(b.socket(), o)
-		return d.Close() == nil && err == nil && ack.Code == 0
-	})
-}
-
-func TestUpgradeKeepsTheSubjects(t *testing.T) {
-	t.Parallel()
-	for _, version := range []uint32{clusterversion.MQTT - 1, clusterversion.MQTTNames - 1} {
-		b := startAtVersion(t, version)
-		b.makeQueue("stream", "work", api.QueueSpec{})
-		js, err := jetstream.NewWithDomain(b.nats(), "mq")
-		require.NoError(t, err)
-		_, err = js.UpdateStream(wait.Context(t), jetstream.StreamConfig{Name: "stream", Subjects: []string{"t.a%20b"}, Retention: jetstream.InterestPolicy})
-		require.NoError(t, err)
-
-		b.upgrade()
-		conn := b.nats()
-		sub, err := conn.SubscribeSync("u.a%20b")
-		require.NoError(t, err)
-		require.NoError(t, conn.Flush())
-
-		sender := b.connect(mqtt.Options{})
-		require.Zero(t, sender.publish("t/a%20b", ""))
-		require.Equal(t, "t/a%20b", b.connect(mqtt.Options{}).subscribe("$queue/work", 1).receive().Topic)
-		sender.send(mqtt.Message{Topic: "u/a%20b"})
-		_, err = sub.NextMsg(wait.Timeout)
-		require.NoError(t, err)
-
-		for filter, topic := range map[string]string{"v/a%20b": "v/a%20b", "$share/g/v/a%20b": "v/a%20b", "v/a b": "v/a b", "v/+": "v/a b"} {
-			d := b.connect(mqtt.Options{}).subscribe(filter, 0)
-			require.NoError(t, conn.Publish("v.a%20b", nil))
-			require.Equal(t, topic, d.receive().Topic)
-			d.leave()
-		}
-	}
-}
-
-func TestImportKeepsNamesAndDropsCertificates(t *testing.T) {
-	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTT-1)
-	old := b.connect(mqtt.Options{Version: 4})
-	old.publish("spBv1.0/plant/NBIRTH/edge", "birth")
-	old.retain("$sparkplug/other/%20\x01", "kept")
-	require.Equal(t, "birth", old.subscribe("$sparkplug/certificates/#", 0).receive().Payload)
-
-	b.upgrade()
-	d := b.connect(mqtt.Options{}).subscribe("$sparkplug/#", 0)
-	require.Equal(t, "$sparkplug/other/%20%01", d.receive().Topic, "a certificate would sort before it")
-
-	call(b, &api.DeleteMQTTRetained, &api.DeleteMQTTRetainedRequest{Topic: "$sparkplug/other/%20\x01"})
-	b.connect(mqtt.Options{}).retain("$sparkplug/z", "last")
-	require.Equal(t, "last", b.connect(mqtt.Options{}).subscribe("$sparkplug/#", 0).receive().Payload)
 }

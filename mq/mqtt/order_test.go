@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/testkit/virtual"
 	mqtt "nekoq/test/mqttclient"
@@ -105,21 +104,4 @@ func TestResumedSessionGetsTheRestOfItsRetainedMessages(t *testing.T) {
 		require.ElementsMatch(t, []string{"old", "old", "old", "old", "new", "new"}, d.payloads(6))
 		d.expectNothing(time.Second)
 	})
-}
-
-func TestQoS0WaitsForABacklogFromBeforeTheUpgrade(t *testing.T) {
-	t.Parallel()
-	b := startAtVersion(t, clusterversion.MQTTOrder-1)
-	b.awaitProtocol(mqtt.Options{})
-	b.connect(lasting("panel", oneAtATime)).subscribe("door", 1).leave()
-	for range 3 {
-		b.connect(mqtt.Options{}).retain("door", "old")
-	}
-
-	b.upgrade()
-	d := b.connect(lasting("panel", oneAtATime))
-	sender := b.connect(mqtt.Options{}).subscribe("door", 0)
-	sender.send(mqtt.Message{Topic: "door", Payload: "new", Retain: true})
-	require.Equal(t, []string{"old", "new"}, sender.payloads(2))
-	require.Equal(t, []string{"old", "old", "old", "new"}, d.payloads(4))
 }

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/share"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/mqtttable"
@@ -151,7 +150,6 @@ func largeUsers(limit int64, holdings map[string]int64) (large []string, ofOther
 
 // shares returns what a command tells the appliers about the limits of the whole cluster.
 func (s *Service) shares() mqtttable.Shares {
-
 	users := s.surveyor.recent()
 	return mqtttable.Shares{
 		RetainedBytes: uint64(s.cfg.TotalRetainedBytes), LargeBySessions: users.largeBySessions, LargeByBacklog: users.largeByBacklog,

@@ -10,16 +10,10 @@ import (
 const runtimesOnly = "only runtimes call it"
 
 // The versions of the protocol between nodes and runtimes. Nodes reject unknown fields, so a runtime uses
-// version 0 until an assignment offers more.
+// OldestProtocol until an assignment offers more.
 const (
-	// Protocol has Fail, Checkpoint.Delivery, Task.Recopies and Skipped, and Progress.Waiting and UnreadBytes.
-	Protocol = 1
-	// ProtocolWithCertificates also has DatabaseTLS, and client certificates in the URLs of databases.
-	ProtocolWithCertificates = 2
-	// ProtocolWithForward is the same version. It has the operation mq.forward, Sink.Queue, Task.Owner and KeepsAMQP.
-	ProtocolWithForward = 2
-	// ProtocolWithExcludedTables also has DatabaseSource.ExcludeTables and Kafka.Compression.
-	ProtocolWithExcludedTables = 3
+	// OldestProtocol is the version below which nodes reject a runtime.
+	OldestProtocol = 3
 	// ProtocolWithLoops also has FindLoops and Counts.Looped.
 	ProtocolWithLoops = 4
 )
@@ -141,7 +135,7 @@ type Checkpoint struct {
 	Complete bool   `json:"complete,omitempty" doc:"Whether the source has ended. A complete task is no longer assigned."`
 
 	Delivery      []byte `json:"delivery,omitempty" maxBytes:"65536" doc:"Progress of the sink beyond the position, in the runtime's own format. Each commit replaces it."`
-	KeepsDelivery bool   `json:"keeps_delivery,omitempty" doc:"In a response: whether commits may have a delivery."`
+	KeepsDelivery bool   `json:"keeps_delivery,omitempty" doc:"In a response: always true, because commits may have a delivery."`
 }
 
 // CommitRequest advances a task. Its batch number must be one more than the last. Without a position

@@ -31,11 +31,10 @@ type attempt struct {
 	sink   connector.Sink   // if it is transactional
 	sinks  []connector.Sink // one for each lane, if it writes at least once
 
-	committed     uint64 // number of the last batch
-	stored        []byte // the delivery that each commit stores
-	keepsDelivery bool   // the cluster accepts one
-	sinkState     sinkState
-	ledger        ledger // what earlier attempts have committed, and this one has not read yet
+	committed uint64 // number of the last batch
+	stored    []byte // the delivery that each commit stores
+	sinkState sinkState
+	ledger    ledger // what earlier attempts have committed, and this one has not read yet
 
 	hasRead atomic.Bool // the source has returned records
 }
@@ -90,9 +89,7 @@ func (a *attempt) open(ctx context.Context) error {
 	source, sink := a.runtime.drivers(spec)
 	if queue := api.SourceQueue(a.lease.Pipeline, &spec.Source); queue != "" {
 		a.queue = newQueueSource(a.runtime.client, a.env, queue, a.ttl)
-		a.queue.forwardsAMQP = func() bool {
-			return a.env.Task.KeepsAMQP && a.runtime.protocol.Load() >= api.ProtocolWithForward
-		}
+		a.queue.forwardsAMQP = a.env.Task.KeepsAMQP
 		source.Open = a.queue.open
 	}
 
@@ -140,7 +137,7 @@ func (a *attempt) open(ctx context.Context) error {
 }
 
 func (a *attempt) restore(c *api.Checkpoint) {
-	a.committed, a.stored, a.keepsDelivery = c.Batch, c.Delivery, c.KeepsDelivery
+	a.committed, a.stored = c.Batch, c.Delivery
 	if l, ok := decodeDelivery[ledger](ledgerTag, c.Delivery); ok {
 		a.ledger, a.stored = l, nil // only an at-least-once sink stores it again
 		if left := time.Until(l.Pause.Until); left <= time.Hour || (left <= 24*time.Hour && l.Pause.Cause != "") {

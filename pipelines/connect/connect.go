@@ -172,8 +172,8 @@ func (r *runtime) run(ctx context.Context) error {
 			if err.Error() != lastFailure {
 				r.env.Logger.Warn("cannot poll the cluster for tasks; retrying", "error", err)
 			}
-			if errs.Has(err, errs.UnknownField) { // the cluster was restored with an earlier release
-				r.protocol.Store(0)
+			if errs.Has(err, errs.UnknownField) { // the cluster was restored with the previous release
+				r.protocol.Store(api.OldestProtocol)
 			}
 			lastFailure, r.version = err.Error(), 0
 			sleep.For(ctx, pollPause)
@@ -188,7 +188,7 @@ const startWait = 5 * time.Second
 // isRejection reports whether repeating a request cannot help.
 func isRejection(err error) bool {
 	return slices.Contains([]errs.Code{
-		errs.InvalidArgument, errs.TooLarge, errs.Unauthenticated, errs.Forbidden, errs.Unimplemented, errs.ServiceOff,
+		errs.InvalidArgument, errs.TooLarge, errs.Unauthenticated, errs.Forbidden, errs.Unimplemented, errs.ServiceOff, errs.VersionTooOld,
 	}, errs.CodeOf(err))
 }
 
@@ -197,7 +197,7 @@ var errInterrupted = errors.New("the poll was interrupted")
 // poll sends one heartbeat and waits for its response, or for a reason to send another.
 func (r *runtime) poll(ctx context.Context) (*api.Assignment, error) {
 	request := &api.PollRequest{Runtime: r.self, Version: r.version}
-	request.Protocol = int(r.protocol.Load())
+	request.Protocol = max(int(r.protocol.Load()), api.OldestProtocol)
 	for key, t := range r.tasks {
 		if wake.IsClosed(t.done) {
 			delete(r.tasks, key)

@@ -145,7 +145,7 @@ func (d *delivery) write(ctx context.Context) error {
 		d.queue.keep(d.queue.oldest().receipts)
 	}
 
-	n, err := d.writeSink(ctx, connector.Batch{Records: d.good, Position: d.mark})
+	n, err := d.sink.Write(ctx, connector.Batch{Records: d.good, Position: d.mark})
 	if err == nil {
 		d.noteMark(d.mark, d.committed+1)
 		skipped := min(d.sink.(connector.TransactionalSink).Skipped(), n)

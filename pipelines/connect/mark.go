@@ -122,10 +122,8 @@ func (a *attempt) keepReleasedLeniency() {
 // noteMark records what the sink has stored, for the next commit and the checks of an idle task.
 func (a *attempt) noteMark(stored []byte, batch uint64) {
 	a.sinkState.mark = stored
-	if a.keepsDelivery {
-		last := lastWrite{Target: a.sinkState.target, Batch: batch, StrictFrom: a.sinkState.strictFrom, CascadesFrom: a.sinkState.cascadesFrom}
-		a.stored = record.Append([]byte(lastWriteTag), &last)
-	}
+	last := lastWrite{Target: a.sinkState.target, Batch: batch, StrictFrom: a.sinkState.strictFrom, CascadesFrom: a.sinkState.cascadesFrom}
+	a.stored = record.Append([]byte(lastWriteTag), &last)
 }
 
 // resumeSink returns the position in a transactional sink. It can be one batch ahead of the cluster's after a crash,
@@ -218,18 +216,8 @@ func (a *attempt) lostWrites(ctx context.Context, position []byte, finding strin
 	}
 
 	a.noteMark(record.Encode(&mark{Batch: a.committed, Position: position}), a.committed)
-	_, err := a.writeSink(ctx, connector.Batch{Position: a.sinkState.mark})
+	_, err := a.sink.Write(ctx, connector.Batch{Position: a.sinkState.mark})
 	return err
-}
-
-// writeSink writes to a transactional sink. After ErrRestored the next attempt decides how to go on, if it can know
-// what was written.
-func (a *attempt) writeSink(ctx context.Context, b connector.Batch) (int, error) {
-	n, err := a.sink.Write(ctx, b)
-	if errors.Is(err, connector.ErrRestored) && !a.keepsDelivery {
-		err = a.env.NeedsReset("%w", err)
-	}
-	return n, err
 }
 
 // nextBatch returns nil after the last batch. While it waits, it checks a transactional sink by storing its mark again.
@@ -244,7 +232,7 @@ func (a *attempt) nextBatch(batches <-chan *batch) (*batch, error) {
 		case <-time.After(idleCheckInterval):
 		}
 
-		if _, err := a.writeSink(a.reading, connector.Batch{Position: a.sinkState.mark}); isFinal(err) {
+		if _, err := a.sink.Write(a.reading, connector.Batch{Position: a.sinkState.mark}); isFinal(err) {
 			return nil, fmt.Errorf("sink: %w", err)
 		} else if err != nil && a.reading.Err() == nil {
 			a.status.noteError(fmt.Errorf("sink: %w", err))

@@ -61,7 +61,7 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			sink := &storingSink{restoredSink{position: append([]byte(nil), test.stored...)}}
-			a := &attempt{task: &task{}, sink: sink, committed: 9, keepsDelivery: true}
+			a := &attempt{task: &task{}, sink: sink, committed: 9}
 			a.env.Task.Spec = api.Spec{Source: test.source, Sink: *sinkAt(test.url)}
 			if test.source.Queue != "" {
 				a.queue = &queueSource{}
@@ -114,7 +114,7 @@ func TestSourceThatCannotGoBackNeedsAcceptance(t *testing.T) {
 func TestReleasedPipelineIsLenientUntilItChanges(t *testing.T) {
 	var stored []byte
 	lenientAt := func(revision uint64) bool {
-		a := &attempt{task: &task{}, stored: stored, keepsDelivery: true, sinkState: sinkState{target: 1}}
+		a := &attempt{task: &task{}, stored: stored, sinkState: sinkState{target: 1}}
 		a.env.Task.Revision = revision
 		a.keepReleasedLeniency()
 		a.noteMark(nil, 7)
@@ -129,20 +129,18 @@ func TestReleasedPipelineIsLenientUntilItChanges(t *testing.T) {
 
 func TestIdleTaskNoticesARestoredSink(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		for _, keepsDelivery := range []bool{true, false} {
-			a := &attempt{task: &task{reading: t.Context()}, sink: restoredSink{}, keepsDelivery: keepsDelivery}
-			a.noteMark([]byte(releasedMark), 7)
-			_, err := a.nextBatch(make(chan *batch))
-			require.ErrorIs(t, err, connector.ErrRestored)
-			require.Equal(t, !keepsDelivery, connector.NeedsReset(err))
-		}
+		a := &attempt{task: &task{reading: t.Context()}, sink: restoredSink{}}
+		a.noteMark([]byte(releasedMark), 7)
+		_, err := a.nextBatch(make(chan *batch))
+		require.ErrorIs(t, err, connector.ErrRestored)
+		require.False(t, connector.NeedsReset(err), "the next attempt decides how to go on")
 	})
 }
 
 func TestStoredPipelineMayLackCascadesUntilItChanges(t *testing.T) {
 	var stored []byte
 	lenientAt := func(revision uint64) bool {
-		a := &attempt{task: &task{reading: t.Context(), changed: leader.NewSignal()}, keepsDelivery: true}
+		a := &attempt{task: &task{reading: t.Context(), changed: leader.NewSignal()}}
 		a.stored, a.committed, a.sinkState.target = stored, uint64(len(stored)), 1
 		a.env.Task.Revision = revision
 		a.env.Task.Spec = api.Spec{Source: api.Source{MySQL: &api.DatabaseSource{}}, Sink: api.Sink{MySQL: &api.DatabaseSink{}}}

@@ -48,13 +48,6 @@ func noteOriginals(records []connector.Record, user string) {
 	}
 }
 
-// dropOriginals leaves records only their text headers, for a cluster that cannot forward AMQP messages yet.
-func dropOriginals(records []connector.Record) {
-	for i := range records {
-		records[i].Original = nil
-	}
-}
-
 // outbound is a record as it is published.
 type outbound struct {
 	connector.Record

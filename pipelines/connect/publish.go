@@ -94,7 +94,7 @@ func (p *publication) add(target destination, r outbound) *part {
 	return to
 }
 
-// step returns a plain publish where that will do, because older nodes know no other.
+// step returns a plain publish where that will do.
 func (p *part) step(runtime string) client.Step {
 	hasOriginals := slices.ContainsFunc(p.originals, func(o mqapi.Original) bool { return o.Properties != nil })
 	if p.queue == "" && !hasOriginals {

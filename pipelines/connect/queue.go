@@ -41,16 +41,14 @@ type queueSource struct {
 	take    client.TakeMessages
 	follows bool
 	ordered bool // the pipeline has one task, so it keeps the queue's order
-	// forwardsAMQP reports whether a record is to be published with its original.
-	forwardsAMQP func() bool
+	// forwardsAMQP says that a record is to be published with its original.
+	forwardsAMQP bool
 	// mayHaveOrphans says that the queue may hold messages for this task that the task does not have.
 	mayHaveOrphans bool
 	// lostAt is when a take last ended without a response. The server may carry it out later.
 	lostAt time.Time
 	// takenAt is when the last take was requested.
 	takenAt time.Time
-	// omitIDUntil is set when an older node has rejected the consumer ID.
-	omitIDUntil time.Time
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
@@ -123,17 +121,7 @@ func (q *queueSource) takeOnce() (*mqapi.Taken, error) {
 	ctx, cancel := context.WithTimeout(q.ctx, takeTimeout)
 	defer cancel()
 
-	request := q.take
-	if time.Now().After(q.omitIDUntil) {
-		taken, err := client.Call(ctx, q.client, &once, &request)
-		if !errs.Has(err, errs.UnknownField) {
-			return taken, err
-		}
-		q.omitIDUntil = time.Now().Add(time.Minute) // the node may be upgraded soon
-	}
-
-	request.ConsumerID = ""
-	return client.Call(ctx, q.client, &once, &request)
+	return client.Call(ctx, q.client, &once, new(q.take))
 }
 
 // takeInOrder takes nothing while there are orphans, because later messages would overtake them.
@@ -212,7 +200,7 @@ func (q *queueSource) hold(messages []client.Message) connector.Batch {
 	held := heldBatch{ids: make([]string, n), receipts: make([]string, n), orders: make([]string, n), start: newHoldStart(q.takenAt)}
 	b := connector.Batch{Records: make([]connector.Record, n), Locate: func(i int) string { return held.ids[i] }}
 	recordOf := connector.RecordOf
-	if q.forwardsAMQP != nil && q.forwardsAMQP() {
+	if q.forwardsAMQP {
 		recordOf = recordWithOriginal
 	}
 

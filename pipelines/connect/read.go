@@ -131,9 +131,6 @@ func (a *attempt) forward(ctx context.Context, b *batch, chain *liveChain, in []
 		countHops(in)
 	}
 	spec := a.spec.Load()
-	if a.sinks == nil && a.runtime.protocol.Load() < api.ProtocolWithForward {
-		dropOriginals(in)
-	}
 	noteOriginals(in, spec.Owner)
 	if spec.Spec.OnError == nil {
 		in = warnOfNotices(&a.env, in)

@@ -77,11 +77,7 @@ func (a *attempt) newShipment(b *batch) *shipment {
 		s.receipts = a.queue.oldest().receipts
 	}
 
-	until := a.reading
-	if !a.keepsDelivery && a.queue == nil { // only the whole batch can be committed, so a stop tries to finish it
-		until = a.writing
-	}
-	s.starting, s.halt = context.WithCancelCause(until)
+	s.starting, s.halt = context.WithCancelCause(a.reading)
 	return s
 }
 
@@ -89,23 +85,18 @@ func (a *attempt) newShipment(b *batch) *shipment {
 func (s *shipment) cut(isLast bool) {
 	var next installment
 	l := s.ledger
-	switch {
-	case isLast:
+	if isLast {
 		next = s.collect(math.MaxInt)
 		if s.queue == nil {
 			next.Position = s.position
 		}
-	case s.keepsDelivery:
+	} else {
 		next = s.collect(maxLedgerEntries - len(l.Entries) - len(s.entries()))
 		l.Entries = slices.Concat(l.Entries, s.entries())
-	default:
-		next = s.collect(0)
 	}
 
 	l.Pause = s.pacer.current()
-	if s.keepsDelivery {
-		next.Delivery = l.encode()
-	}
+	next.Delivery = l.encode()
 	if next.Position != nil || next.Counts != (api.Counts{}) || !bytes.Equal(next.Delivery, s.stored) {
 		next.Batch = s.committed + uint64(len(s.installments)) + 1
 		s.installments = append(s.installments, next)

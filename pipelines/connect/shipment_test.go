@@ -163,7 +163,7 @@ func (m *model) isComplete() bool {
 
 func attemptOf(ctx context.Context, spec api.Spec, sink connector.Sink) *attempt {
 	r, env := &runtime{input: quota.NewBudget(8 << 20), output: quota.NewPool(8 << 20)}, connector.Env{Task: api.Task{Spec: spec}}
-	a := &attempt{task: &task{runtime: r, pacer: r.pacerOf(&env.Task)}, env: env, keepsDelivery: true}
+	a := &attempt{task: &task{runtime: r, pacer: r.pacerOf(&env.Task)}, env: env}
 	a.sinks = slices.Repeat([]connector.Sink{sink}, spec.Sink.HTTP.Concurrency)
 	a.spec.Store(&env.Task)
 	a.pacer.tasks.Add(1)
@@ -285,13 +285,4 @@ func TestFullLedgerFitsACommitAndExpires(t *testing.T) {
 		s.skip(&s.ledger)
 	}
 	require.Nil(t, s.ledger.encode())
-}
-
-func TestOlderClusterGetsOnlyWholeBatches(t *testing.T) {
-	s := shipmentOf(t, "1", "a", "b")
-	s.keepsDelivery = false
-	s.pacer.obey(connector.RetryAfter{Delay: time.Hour, Response: "429"})
-	s.settle(nil, 0)
-	s.cut(false)
-	require.Empty(t, s.installments)
 }

@@ -67,7 +67,6 @@ func TestWaitOutlastsAFailedAttempt(t *testing.T) {
 		virtual.Run(t, want, func(t *testing.T) {
 			s := shipmentOf(t, "1", "a")
 			s.overruns = &overruns{}
-			s.runtime.protocol.Store(api.Protocol)
 			s.setState(api.Running, "")
 
 			wait(t, s)

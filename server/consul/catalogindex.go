@@ -19,8 +19,7 @@ const (
 	indexesPerMilli = 25
 	checksumModulus = 1000
 
-	// An index below minCatalogIndex, or more than maxClockSkew ahead, comes from a real Consul or from an
-	// earlier release.
+	// An index below minCatalogIndex, or more than maxClockSkew ahead, comes from a real Consul.
 	minCatalogIndex = 1e13
 	maxClockSkew    = time.Minute
 )

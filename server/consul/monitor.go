@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/naming"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
@@ -71,22 +70,14 @@ func NewSessionMonitor(d MonitorDeps) *SessionMonitor {
 }
 
 // checkEnabled returns an error if sessions cannot have checks. m may be nil.
-func (m *SessionMonitor) checkEnabled(ctx context.Context) error {
+func (m *SessionMonitor) checkEnabled() error {
 	if m == nil || m.deps.Store() == nil {
 		return serviceDisabledError(keys.GrantLease.Name)
-	}
-
-	version, err := replica.Read(ctx, m.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	if err != nil {
-		return err
-	}
-	if version < clusterversion.SessionChecks {
-		return state.ErrVersionTooOld("sessions with health checks", clusterversion.SessionChecks, version)
 	}
 	return nil
 }
 
-func (m *SessionMonitor) isEnabled(ctx context.Context) bool { return m.checkEnabled(ctx) == nil }
+func (m *SessionMonitor) isEnabled(ctx context.Context) bool { return m.checkEnabled() == nil }
 
 // bindingsPerPage is the number of keys in one read.
 const bindingsPerPage = 1000

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -153,12 +152,9 @@ func checkNumber(name, value string) error {
 	return nil
 }
 
-// roundedIndex matches an index of an earlier release as Lua prints it. An unescaped plus arrives as a space.
-var roundedIndex = regexp.MustCompile(`^\d(\.\d+)?e[+ ]18$`)
-
-// checkIndex also accepts a rounded index, which counts as 0, so that its client gets a new one.
+// checkIndex accepts an empty index too, which counts as 0.
 func checkIndex(name, value string) error {
-	if value == "" || roundedIndex.MatchString(value) {
+	if value == "" {
 		return nil
 	}
 	return checkNumber(name, value)

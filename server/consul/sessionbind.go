@@ -38,7 +38,7 @@ func (r *request) bindChecks(sess *session) ([]*binding, error) {
 	if err := auth.Require(ctx, s.deps.Auth, keys.GrantLease.Needs(&keys.GrantRequest{})); err != nil {
 		return nil, err
 	}
-	if err := s.deps.Sessions.checkEnabled(ctx); err != nil {
+	if err := s.deps.Sessions.checkEnabled(); err != nil {
 		return nil, err
 	}
 	node, err := r.readNodeChecks(sess.Node)

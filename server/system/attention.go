@@ -130,8 +130,7 @@ func (s *Service) clusterNotices(ctx context.Context) []api.Notice {
 	return s.clusterTracker.fillSince(punctuate(notices), s.Clock.Now())
 }
 
-// punctuate ends each text with a full stop. That tells the portal and the CLI that it is a sentence which
-// names its subject; the texts of older nodes need their subject in front.
+// punctuate ends each text with a full stop.
 func punctuate(notices []api.Notice) []api.Notice {
 	for i := range notices {
 		notices[i].Text = strings.TrimRight(notices[i].Text, ". \n") + "."

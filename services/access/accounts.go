@@ -107,9 +107,7 @@ func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration)
 	if ttl > 0 {
 		k.Expires = record.UnixNano(s.clock.Now().Add(ttl))
 	}
-	if k.Creator, err = s.credentialOf(ctx); err != nil {
-		return nil, err
-	}
+	k.Creator = credentialOf(ctx)
 
 	created, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, s.store.replica(), accesstable.KindAccountKeyAdd, &k)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
@@ -41,15 +40,9 @@ func (s *Service) importAccounts(ctx context.Context, req *api.ImportAccountsReq
 		p.Users = append(p.Users, user)
 	}
 
-	keepsPasswords, err := s.store.hasVersion(ctx, replica.Stale, clusterversion.ImportedSalts)
-	if err != nil {
-		return nil, err
-	}
-	if keepsPasswords {
-		rabbitmq.MarkSamePasswords(ctx, s.passwords, s.peers, s.store.directory(), p.Users)
-	}
+	rabbitmq.MarkSamePasswords(ctx, s.passwords, s.peers, s.store.directory(), p.Users)
 
-	_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindImport, record.Encode(&p))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindImport, record.Encode(&p))
 	return &operation.Empty{}, err
 }
 

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"sync"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
@@ -24,9 +23,6 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if !s.store.directory().Enabled {
 		return owner.Owner{}, nil
 	}
-	if upgraded, err := s.store.hasVersion(ctx, replica.Linearizable, clusterversion.Owners); !upgraded {
-		return owner.Owner{}, err
-	}
 
 	p := auth.FromContext(ctx)
 	if isInternal(p.Door) {
@@ -40,9 +36,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if perms.Token != nil {
 		o.Rules = perms.Token.Rules
 	}
-	if o.Credential, err = s.credentialOf(ctx); err != nil {
-		return owner.Owner{}, err
-	}
+	o.Credential = credentialOf(ctx)
 
 	size := 0
 	for _, rule := range o.Rules {
@@ -75,14 +69,10 @@ func (s *Service) denyCredential(d *accesstable.Directory, source string) string
 	return ""
 }
 
-// DenyOwner implements owner.Authority. It denies nothing during the upgrade to cluster version 3,
-// when nobody could take the work over.
+// DenyOwner implements owner.Authority.
 func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 	d := s.store.directory()
 	if !d.Enabled {
-		return ""
-	}
-	if upgraded, err := s.store.hasVersion(context.Background(), replica.Stale, clusterversion.Owners); err == nil && !upgraded {
 		return ""
 	}
 
@@ -154,7 +144,6 @@ func isOwner(d *accesstable.Directory, user *accesstable.Rights, o owner.Owner) 
 type ownerInputs struct {
 	directory *accesstable.Directory
 	areas     Areas
-	upgraded  bool
 }
 
 // ownerChanges wakes the work that waits for a change of permissions.
@@ -168,10 +157,9 @@ type ownerChanges struct {
 func (s *Service) OwnersChanged() <-chan struct{} { return s.ownerChanges.changed.Next() }
 
 // announceOwnerChanges closes the channel of OwnersChanged if an input has changed since the last call.
-func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
+func (s *Service) announceOwnerChanges(d *accesstable.Directory) {
 	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
-		current.upgraded, _ = s.store.hasVersion(ctx, replica.Stale, clusterversion.Owners) // after an error, the next call sees the change
 		current.areas = s.authorizer.currentAreas()
 	}
 

@@ -94,7 +94,7 @@ func writeJob(name string) auth.Demand {
 }
 
 func TestOwnerFollowsItsAccount(t *testing.T) {
-	f := newOwnerFixture(t, clusterversion.Owners)
+	f := newOwnerFixture(t, clusterversion.Latest)
 	for _, name := range []string{"bob", "service/ci", "oidc/bob@example.com", auth.Anonymous} {
 		f.addUser(name)
 		o := f.caller(name, "")
@@ -119,7 +119,7 @@ func TestOwnerFollowsItsAccount(t *testing.T) {
 }
 
 func TestOwnerKeepsTheRulesOfItsToken(t *testing.T) {
-	f := newOwnerFixture(t, clusterversion.Owners)
+	f := newOwnerFixture(t, clusterversion.Latest)
 	f.do(accesstable.KindTokenAdd, &accesstable.Token{ID: "t", User: "root", Rules: []string{"allow write job/a/*"}})
 	o := f.caller("root", "t")
 	f.do(accesstable.KindTokenDelete, &accesstable.Name{Name: "t"})
@@ -134,7 +134,7 @@ func TestOwnerKeepsTheRulesOfItsToken(t *testing.T) {
 
 func TestOwnerUnderRulesWithConditions(t *testing.T) {
 	f := newOwnerFixture(t, 2)
-	f.apply(state.SetClusterVersion(clusterversion.Owners))
+	f.apply(state.SetClusterVersion(clusterversion.Latest))
 	recorded, inferred := f.caller("ann", ""), owner.Owner{}.OrActor("http:ann")
 
 	for rules, allowed := range map[string][2]bool{
@@ -149,27 +149,15 @@ func TestOwnerUnderRulesWithConditions(t *testing.T) {
 	}
 }
 
-func TestOwnersAcrossTheUpgrade(t *testing.T) {
-	f := newOwnerFixture(t, 2)
+func TestAnOldRowBelongsToTheActorOfItsLastChange(t *testing.T) {
+	f := newOwnerFixture(t, clusterversion.Latest)
 	actor := owner.Owner{}.OrActor
-	require.Zero(t, f.caller("ann", ""), "older nodes could not read the command")
-	asJob := replica.AsNode(owner.NewContext(t.Context(), actor("http:ann")), "job")
-	inherited, err := f.Caller(asJob)
-	require.NoError(t, err)
-	require.Zero(t, inherited)
-
-	require.NoError(t, f.Check(actor("http:gone")))
-	f.service.announceOwnerChanges(t.Context(), f.service.store.directory())
-	changed := f.Changed()
-
-	f.apply(state.SetClusterVersion(clusterversion.Owners))
-	f.service.announceOwnerChanges(t.Context(), f.service.store.directory())
-	require.NotEqual(t, changed, f.Changed())
 	require.ErrorContains(t, f.Check(actor("http:gone")), "was deleted")
 	for _, permitted := range []string{"native:ann", "http:anonymous", "internal:jobs", "nats:unverified", ""} {
 		require.NoError(t, f.Check(actor(permitted), writeJob("a/b")), permitted)
 	}
-	inherited, err = f.Caller(asJob)
+
+	inherited, err := f.Caller(replica.AsNode(owner.NewContext(t.Context(), actor("http:ann")), "job"))
 	require.NoError(t, err)
 	require.Equal(t, "ann", inherited.User)
 

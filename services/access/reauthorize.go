@@ -153,7 +153,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 
 		d := s.store.directory()
-		s.announceOwnerChanges(ctx, d)
+		s.announceOwnerChanges(d)
 		if d != nil && d != prevDirectory {
 			s.passwords.Known.Forget(d.HasEpochEnded)
 		}

@@ -100,15 +100,13 @@ func TestRevokingATokenReachesWhatItCreated(t *testing.T) {
 }
 
 func TestOnlyARevocationBlocksStoredWork(t *testing.T) {
-	f := newOwnerFixture(t, 3)
+	f := newOwnerFixture(t, clusterversion.Floor)
 	f.service.UseKeys(plainKeys{})
 	root := f.request("root", "")
 	old := f.token(root, api.CreateTokenRequest{User: "ann"})
 	beforeUpgrade := f.caller("ann", old.ID)
-	_, err := f.service.revokeToken(root, &api.TokenRequest{ID: old.ID, Cascade: true})
-	require.Equal(t, errs.VersionTooOld, errs.CodeOf(err))
+	beforeUpgrade.Credential = "" // as earlier releases have stored it
 	f.revoke(root, old.ID, false)
-	f.apply(state.SetClusterVersion(clusterversion.Revocations))
 	require.NoError(t, f.Check(beforeUpgrade))
 
 	f.addUser("service/ci", "team")

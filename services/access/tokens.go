@@ -14,7 +14,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -110,9 +109,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 			return nil, err
 		}
 	}
-	if t.Creator, err = s.credentialOf(ctx); err != nil {
-		return nil, err
-	}
+	t.Creator = credentialOf(ctx)
 
 	created, _, err := replica.SubmitFor[accesstable.Token](ctx, s.store.replica(), accesstable.KindTokenAdd, &t)
 	if err != nil {
@@ -125,20 +122,16 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 }
 
 // credentialOf returns the API token or key behind the caller's login, as token/ID or key/ID. It is "" for
-// other logins, and while the cluster cannot store it.
-func (s *Service) credentialOf(ctx context.Context) (string, error) {
+// other logins.
+func credentialOf(ctx context.Context) string {
 	shown := auth.FromContext(ctx).Shown
 	if shown.Token != "" {
 		shown.By = accesstable.TokenSource(shown.Token)
 	}
 	if kind, _ := credentials.SplitBy(shown.By); kind != credentials.ByToken && kind != credentials.ByKey {
-		return "", nil
+		return ""
 	}
-
-	if upgraded, err := s.store.hasVersion(ctx, replica.Linearizable, clusterversion.Revocations); !upgraded {
-		return "", err
-	}
-	return shown.By, nil
+	return shown.By
 }
 
 // The share of a user without admin permission in the tokens, which every node keeps in memory.
@@ -208,9 +201,6 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 
 	out := &api.Revocation{Cascade: req.Cascade, Created: []api.Credential{}}
 	descendants, _, err := replica.SubmitFor[accesstable.Descendants](ctx, s.store.replica(), accesstable.KindTokenRevoke, &revoke)
-	if errs.Has(err, errs.VersionTooOld) && !req.Cascade {
-		_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindTokenDelete, record.Encode(&accesstable.Name{Name: req.ID}))
-	}
 	for _, c := range descendants {
 		kind, id := credentials.SplitBy(c.Source)
 		out.Created = append(out.Created, api.Credential{Kind: kind, ID: id, User: c.User, Name: c.Name})
@@ -229,9 +219,7 @@ func (s *Service) aftermathOf(ctx context.Context, source, onlyUser string, casc
 	}
 
 	a = accesstable.Aftermath{Undecided: true, User: onlyUser}
-	if a.Caller, err = s.credentialOf(ctx); err != nil {
-		return a, err
-	}
+	a.Caller = credentialOf(ctx)
 	view, _, err := s.store.replica().View(ctx, replica.Linearizable)
 	if err != nil {
 		return a, err

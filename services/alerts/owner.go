@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/engine"
 	"nekoq/services/alerts/internal/table"
@@ -65,7 +64,7 @@ func isRetired(view *state.View, r *table.Receiver) bool {
 	return err != nil || rule.Receiver != r.ID
 }
 
-// adoptRules gives each rule from before cluster version 3 to the user whom the audit log names as its author.
+// adoptRules gives each rule from before clusterversion.Owners to the user whom the audit log names as its author.
 func (s *Service) adoptRules(ctx context.Context) error {
 	var rules, actors map[uint64]string // by revision
 	err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
@@ -90,7 +89,7 @@ func (s *Service) adoptRules(ctx context.Context) error {
 // findUnadopted returns the names of the rules whose owner can and must be recorded, by their revision.
 func findUnadopted(view *state.View) (map[uint64]string, error) {
 	rules, err := table.ListRules(view)
-	if err != nil || view.ClusterVersion() < clusterversion.Owners {
+	if err != nil {
 		return nil, err
 	}
 

@@ -30,9 +30,6 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkVersion(ctx, r.On); err != nil {
-		return nil, err
-	}
 	if err := auth.Require(ctx, s.deps.Auth, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
 		return nil, err
 	}
@@ -55,16 +52,6 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 		return nil, err
 	}
 	return s.describeRule(&set.Definition, &table.Receiver{Destination: set.Destination, Owner: set.Owner, Watched: set.Definition}), nil
-}
-
-// checkVersion rejects a condition that an older node could not evaluate as the leader.
-func (s *Service) checkVersion(ctx context.Context, on string) error {
-	return replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
-		if since := conditionSpecs[on].since; view.ClusterVersion() < since {
-			return state.ErrVersionTooOld("the condition "+on, since, view.ClusterVersion())
-		}
-		return nil
-	})
 }
 
 func publishDemands(topic string) []auth.Demand {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/lazyregexp"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
@@ -47,20 +46,19 @@ var conditionSpecs = map[string]struct {
 	target    string     // the kind of its targets, or "" if there are none to choose from
 	above     *threshold // nil if the condition has no threshold
 	usesSpans bool       // the options operation and window apply
-	since     uint32     // the minimum cluster version, if it is above that of alerts
 }{
 	api.ErrorRate:       {service: "traces", target: "service", above: fraction, usesSpans: true},
 	api.P99:             {service: "traces", target: "service", above: seconds, usesSpans: true},
 	api.Backlog:         {service: "mq", target: "queue", above: messages},
 	api.DeadLetters:     {service: "mq", target: "queue", above: messages},
-	api.OldestMessage:   {service: "mq", target: "queue", above: age, since: clusterversion.QueueAgeAlerts},
+	api.OldestMessage:   {service: "mq", target: "queue", above: age},
 	api.PipelineFailed:  {service: "pipelines", target: "pipeline"},
-	api.PipelineStalled: {service: "pipelines", target: "pipeline", since: clusterversion.MoreAlertConditions},
+	api.PipelineStalled: {service: "pipelines", target: "pipeline"},
 	api.HostOffline:     {service: "hosts", target: "host"},
 	api.Disk:            {service: "hosts", target: "host", above: fraction},
 	api.CrashLoop:       {service: "hosts", target: "app"},
 	api.Rollback:        {service: "hosts", target: "app"},
-	api.BackupFailed:    {service: "backup", since: clusterversion.MoreAlertConditions},
+	api.BackupFailed:    {service: "backup"},
 }
 
 var validName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)

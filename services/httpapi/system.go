@@ -147,8 +147,7 @@ func (s *Server) addReadyRoute(deps Deps, verbose *huma.Param, checkProcess gin.
 	Raw(s, op, Public(), handler)
 }
 
-// checkHeader selects another check of /readyz. Earlier releases would reject a query parameter, and a probe
-// must also work with their images.
+// checkHeader selects another check of /readyz.
 const checkHeader = "Nekoq-Check"
 
 // withCheck serves the requests that have checkHeader, and passes the others on.

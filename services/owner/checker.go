@@ -25,7 +25,7 @@ type Authority interface {
 type Checker struct{ Authority Authority }
 
 // Caller returns the caller of ctx as the owner to store. The owner is zero while authentication is
-// disabled. It is also zero below cluster version 3, so that older nodes can read the command.
+// disabled.
 func (c Checker) Caller(ctx context.Context) (Owner, error) {
 	if c.Authority == nil {
 		return Owner{}, nil

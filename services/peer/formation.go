@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/services/errs"

@@ -1,14 +1,10 @@
 package peer
 
 import (
-	"context"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // A read replica is a non-voter of Raft that only Promote makes a voter. Its role is set at its admission.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
@@ -91,21 +90,6 @@ func TestInitialNodeCannotBeAReplica(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Peers, cfg.Replica = []string{"n1=127.0.0.1:9311"}, true
 	require.Contains(t, fmt.Sprint(cfg.ValidateFor("n1")), "false on the initial nodes")
-}
-
-func TestReplicaCannotJoinBeforeTheUpgrade(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		g := newGroup(t)
-		old, cfg := g.soleVoter(clusterversion.ReadReplicas-1), slowConfig()
-		cfg.Join = []string{old.addr}
-		upgraded := g.start(setup{id: "n2", ln: listener(t), cfg: cfg})
-		upgraded.waitMembers(2)
-
-		for _, member := range []*fakeNode{old, upgraded} {
-			require.Equal(t, errs.VersionTooOld, errs.CodeOf(g.startReplica("via-"+member.id, member).awaitFailure()))
-		}
-		require.Len(t, old.svc.Members(), 2)
-	})
 }
 
 func TestReplicaWithAnOldBinaryStops(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/state"
 )
@@ -39,32 +38,9 @@ type createOnly struct {
 }
 
 func (c *createOnly) submit(ctx context.Context, kind command.Kind, payload []byte) (res Result, err error) {
-	atomic, err := c.checkUnlessAtomic(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	if !atomic {
-		return Submit(ctx, c.Replica, kind, payload)
-	}
-
 	err = Atomically(ctx, c.Replica, Step(c.Replica, state.KindAbsent, &c.absent), func(ctx context.Context) (err error) {
 		res, err = Submit(ctx, c.Replica, kind, payload)
 		return err
 	})
 	return res, err
-}
-
-// checkUnlessAtomic reports whether all nodes can apply the condition with the command. During an upgrade they
-// cannot, so it checks the condition itself, which misses only a simultaneous change.
-func (c *createOnly) checkUnlessAtomic(ctx context.Context) (atomic bool, err error) {
-	view, _, err := c.View(ctx, Linearizable)
-	if err != nil {
-		return false, err
-	}
-	defer view.Release()
-
-	if view.ClusterVersion() >= clusterversion.CreateOnly {
-		return true, nil
-	}
-	return false, c.absent.Check(view)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -27,7 +26,7 @@ type direct struct {
 	beforeApply func()
 }
 
-func newDirect(t *testing.T, version uint32) *direct {
+func newDirect(t *testing.T) *direct {
 	reg := state.NewRegistry()
 	reg.Table(tableRoles, "roles")
 	reg.Versioned(tableRoles, func(row []byte) (any, error) { return string(row), nil })
@@ -40,7 +39,7 @@ func newDirect(t *testing.T, version uint32) *direct {
 	t.Cleanup(func() { require.NoError(t, m.Close()) })
 
 	d := &direct{machine: m}
-	_, err = d.Propose(t.Context(), state.SetClusterVersion(version))
+	_, err = d.Propose(t.Context(), state.SetClusterVersion(state.MaxClusterVersion))
 	require.NoError(t, err)
 	return d
 }
@@ -80,28 +79,26 @@ func (d *direct) stored() string {
 	return string(value)
 }
 
-func TestCreateOnlyWorksBeforeAndAfterTheUpgrade(t *testing.T) {
-	for _, version := range []uint32{clusterversion.CreateOnly - 1, clusterversion.CreateOnly} {
-		d := newDirect(t, version)
-		result, err := d.set(t.Context(), true, "", "first")
-		require.NoError(t, err)
-		require.Equal(t, "first", result)
+func TestCreateOnlyReplacesNothing(t *testing.T) {
+	d := newDirect(t)
+	result, err := d.set(t.Context(), true, "", "first")
+	require.NoError(t, err)
+	require.Equal(t, "first", result)
 
-		_, err = d.set(t.Context(), true, "other", "second")
-		require.Equal(t, errs.AlreadyExists, errs.CodeOf(err))
-		require.Regexp(t, `^role "payroll" already exists`, errs.From(err).Message)
-		require.Equal(t, "first", d.stored())
+	_, err = d.set(t.Context(), true, "other", "second")
+	require.Equal(t, errs.AlreadyExists, errs.CodeOf(err))
+	require.Regexp(t, `^role "payroll" already exists`, errs.From(err).Message)
+	require.Equal(t, "first", d.stored())
 
-		_, err = d.set(t.Context(), true, "first", "third")
-		require.NoError(t, err, "an obsolete row counts as absent")
-		_, err = d.set(t.Context(), false, "", "fourth")
-		require.NoError(t, err)
-		require.Equal(t, "fourth", d.stored())
-	}
+	_, err = d.set(t.Context(), true, "first", "third")
+	require.NoError(t, err, "an obsolete row counts as absent")
+	_, err = d.set(t.Context(), false, "", "fourth")
+	require.NoError(t, err)
+	require.Equal(t, "fourth", d.stored())
 }
 
 func TestCreateOnlySeesAConcurrentCreation(t *testing.T) {
-	d := newDirect(t, clusterversion.CreateOnly)
+	d := newDirect(t)
 	d.beforeApply = func() {
 		_, err := d.set(t.Context(), true, "", "winner")
 		require.NoError(t, err)
@@ -112,24 +109,20 @@ func TestCreateOnlySeesAConcurrentCreation(t *testing.T) {
 	require.Equal(t, "winner", d.stored())
 }
 
-func TestConditionalWorksBeforeAndAfterTheUpgrade(t *testing.T) {
-	for _, version := range []uint32{clusterversion.CreateOnly - 1, clusterversion.CreateOnly} {
-		d := newDirect(t, version)
-		replace := func(old, value string) error {
-			to := replica.Conditional(d, false, &old, state.RowByName(tableRoles, "role", "payroll"))
-			_, err := replica.Submit(t.Context(), to, kindSet, []byte(value))
-			return err
-		}
-
-		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("1", "2")))
-		require.NoError(t, replace("0", "1"), "a missing row has the version 0")
-		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("0", "2")))
-		require.NoError(t, replace("1", "2"))
-
-		if version >= clusterversion.CreateOnly {
-			d.beforeApply = func() { require.NoError(t, replace("2", "winner")) }
-			require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("2", "loser")))
-			require.Equal(t, "winner", d.stored())
-		}
+func TestConditionalComparesTheVersionOfARow(t *testing.T) {
+	d := newDirect(t)
+	replace := func(old, value string) error {
+		to := replica.Conditional(d, false, &old, state.RowByName(tableRoles, "role", "payroll"))
+		_, err := replica.Submit(t.Context(), to, kindSet, []byte(value))
+		return err
 	}
+
+	require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("1", "2")))
+	require.NoError(t, replace("0", "1"), "a missing row has the version 0")
+	require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("0", "2")))
+	require.NoError(t, replace("1", "2"))
+
+	d.beforeApply = func() { require.NoError(t, replace("2", "winner")) }
+	require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("2", "loser")))
+	require.Equal(t, "winner", d.stored())
 }

@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -45,7 +44,6 @@ type Deps struct {
 type Loop struct {
 	deps      Deps
 	doneKeyID string // the last key for which this node saw re-encryption complete
-	upgraded  bool   // the cluster had reached upgradedSince by then
 
 	readable bool // a check found no missing key
 	missing  atomic.Pointer[errs.Error]
@@ -70,24 +68,14 @@ func (l *Loop) runLeader(ctx context.Context, _ uint64) {
 			l.deps.Logger.Warn("cannot re-encrypt secrets with the newest cluster key; retrying", "error", err)
 			return leader.WaitAtMost(retryDelay)
 		}
-		if !l.upgraded { // the cluster version rises without an event
-			return leader.WaitAtMost(retryDelay)
-		}
 		return leader.Wait()
 	})
 }
 
-// upgradedSince is the latest cluster version from which sources encrypt more fields than before.
-const upgradedSince = clusterversion.EncryptedFields
-
 // reencryptAll repeats reencryptOnce until no secret uses an older key.
 func (l *Loop) reencryptAll(ctx context.Context) error {
-	version, err := replica.Read(ctx, l.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	if err != nil {
-		return err
-	}
-	keys, upgraded := l.deps.Keys.Keys(), version >= upgradedSince
-	if len(keys) == 0 || (l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded) {
+	keys := l.deps.Keys.Keys()
+	if len(keys) == 0 || l.doneKeyID == keys[len(keys)-1].ID() {
 		return nil
 	}
 	newest := keys[len(keys)-1].ID()
@@ -95,7 +83,6 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 	for total := 0; ; {
 		rows, err := l.reencryptOnce(ctx, newest, len(keys) > 1)
 		if len(keys) == 1 && errors.Is(err, seal.ErrNoKey) {
-			l.upgraded = upgraded
 			return nil // watchForMissingKey reports it
 		}
 		if err != nil {
@@ -105,7 +92,7 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 		if rows > 0 {
 			continue
 		}
-		l.doneKeyID, l.upgraded = newest, upgraded
+		l.doneKeyID = newest
 		if total > 0 {
 			l.deps.Logger.Info("all secrets are encrypted with the newest cluster key", "key", newest, "rows", total)
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -27,8 +26,6 @@ type ContentHash struct {
 	Hash uint64
 	// Next is the position of the first row after the range, or nil if there is none.
 	Next []byte
-
-	hasErrors bool // the range includes a session with a cached error
 }
 
 // CheckContent returns a command that makes every node hash a range of rows as of the command's log
@@ -80,9 +77,6 @@ func (m *Machine) startContentCheck(index uint64) {
 		defer cancel()
 		defer view.Release()
 		c.hash, c.err = m.hashContent(ctx, view, c.from, c.maxBytes)
-		if c.hash.hasErrors && view.ClusterVersion() < clusterversion.ComparableErrors {
-			c.hash, c.err = ContentHash{}, errWordingNotComparable
-		}
 	})
 }
 
@@ -138,7 +132,6 @@ func (v *View) contentHash(ctx context.Context, from []byte, maxBytes uint64) (C
 		first, key = TableID(binary.BigEndian.Uint16(from)), from[2:]
 	}
 	var next []byte
-	var hasErrors bool
 	var err error
 	rows, size := 0, uint64(0)
 	reg := v.gen().reg
@@ -152,9 +145,7 @@ func (v *View) contentHash(ctx context.Context, from []byte, maxBytes uint64) (C
 				return false
 			}
 			if id == tableSessions {
-				var found bool
-				val, found = withoutWording(k, val)
-				hasErrors = hasErrors || found
+				val = withoutWording(k, val)
 			}
 
 			header = binary.BigEndian.AppendUint16(header[:0], uint16(id))
@@ -175,5 +166,5 @@ func (v *View) contentHash(ctx context.Context, from []byte, maxBytes uint64) (C
 	if err != nil {
 		return ContentHash{}, errs.From(err)
 	}
-	return ContentHash{Hash: sum.Sum64(), Next: next, hasErrors: hasErrors}, nil
+	return ContentHash{Hash: sum.Sum64(), Next: next}, nil
 }

@@ -13,11 +13,6 @@ import (
 // maxCachedErrorBytes bounds the text of a stored error, from cluster version 2 on.
 const maxCachedErrorBytes = 4 << 10
 
-// errWordingNotComparable excludes a node from one content comparison. Releases of cluster version 1 hash
-// the wording too, and would treat a node with different wording as damaged.
-var errWordingNotComparable = errs.New(errs.Unavailable,
-	"the content cannot be compared while the cluster is being upgraded and a client session stores an error; try again after the upgrade")
-
 // truncateError returns e with as much of its text as fits into maxCachedErrorBytes.
 func truncateError(e *errs.Error) *errs.Error {
 	truncated := &errs.Error{Code: e.Code, Message: e.Message}
@@ -35,19 +30,21 @@ func truncateError(e *errs.Error) *errs.Error {
 	return truncated
 }
 
-// withoutWording returns a session's row with its errors reduced to their codes, and whether it has any.
-func withoutWording(key, row []byte) (_ []byte, hasErrors bool) {
+// withoutWording returns a session's row with its errors reduced to their codes.
+func withoutWording(key, row []byte) []byte {
 	s, err := decodeSession(key, row)
 	if err != nil {
-		return row, false // hashed as it is, so the comparison finds the damage
+		return row // hashed as it is, so the comparison finds the damage
 	}
+
+	hasErrors := false
 	for i, o := range s.results {
 		if o.err != nil {
 			s.results[i].err, hasErrors = &errs.Error{Code: o.err.Code}, true
 		}
 	}
 	if !hasErrors {
-		return row, false
+		return row
 	}
-	return s.encode(), true
+	return s.encode()
 }

@@ -42,16 +42,6 @@ func TestContentHashIgnoresTheWordingOfErrors(t *testing.T) {
 	require.NotEqual(t, old, hash(errs.New(errs.AlreadyExists, "there is no job x")))
 }
 
-func TestStoredErrorsAreNotComparedWithOlderReleases(t *testing.T) {
-	f, request := rejectOnce(t, 1, errs.New(errs.NotFound, "not found"))
-	_, err := checkedContent(t, f)
-	require.Same(t, errWordingNotComparable, err)
-
-	f.apply(with(put("a", "1"), request.Session, 2, 2)) // acknowledges the error
-	_, err = checkedContent(t, f)
-	require.NoError(t, err)
-}
-
 func TestStoredErrorsAreBounded(t *testing.T) {
 	detail := errs.Detail{Field: "key", Value: strings.Repeat("v", maxCachedErrorBytes/2)}
 	f, request := rejectOnce(t, 2, errs.New(errs.InvalidArgument, "short").With(detail).With(detail))

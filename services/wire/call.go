@@ -38,11 +38,16 @@ var requestIDKey = link.KeyOf(func(ctx context.Context) { command.RequestIDFrom(
 
 type messagesKey struct{}
 
-// ClientPredates reports whether ctx belongs to a request on the client port whose client has older payload formats
-// than a version, such as MessagesWithStartWithin.
-func ClientPredates(ctx context.Context, version int) bool {
-	messages, ok := ctx.Value(messagesKey{}).(int)
-	return ok && messages < version
+// RequireSupportedClient rejects what a Go client or CLI from before the last release cannot do safely. Such a
+// client drops the fields that it does not know when it reads an object, so its update would erase them. action
+// completes "too old to", as in "update a job". Requests on other listeners pass.
+func RequireSupportedClient(ctx context.Context, action string) error {
+	if messages, isNative := ctx.Value(messagesKey{}).(int); !isNative || messages >= oldestSupportedMessages {
+		return nil
+	}
+	return errs.New(errs.VersionTooOld,
+		"this program is too old to %s, because it would drop the options that it does not know; upgrade it to %s or later; nothing was changed",
+		action, oldestSupportedRelease)
 }
 
 func (c *call) Value(key any) any {

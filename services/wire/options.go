@@ -104,15 +104,6 @@ type Result struct {
 	Waited        bool // the request waited on purpose, so Duration is not latency
 }
 
-// Unversioned describes a request from a client whose hello has no message format version. See ServerOptions.Screen.
-type Unversioned struct {
-	Agent     string
-	Method    Method
-	Stream    bool
-	InSession bool   // the request has a request ID
-	Payload   []byte // valid until the hook returns
-}
-
 // ServerOptions configures a Server. The zero value accepts all clients.
 type ServerOptions struct {
 	// Door is the listener's name in principals and logs. The default is "native".
@@ -140,9 +131,6 @@ type ServerOptions struct {
 	// Rates limits each client's request rate. The server pauses reading from a client that exceeds its
 	// rate. Nil means no limit.
 	Rates *limits.Limiter
-	// Screen inspects each request of an unversioned client, and returns an error if the client is too
-	// old. That error is the response to this request and all later ones on the connection.
-	Screen func(r Unversioned) error
 	// Before runs before each handler, on the handler's goroutine. An error rejects the request.
 	Before func(ctx context.Context, in Info) error
 	// After runs once a request has completed.
@@ -186,17 +174,14 @@ type clientHello struct {
 	Status bool `json:"status,omitempty"`
 }
 
-// messagesVersion is the version of the methods' payload formats. It lets a server recognize older clients.
-const messagesVersion = MessagesWithMainFirst
+// messagesVersion is the version of the methods' payload formats. Raise it when an object gets a field that an
+// older client would erase by reading the object and writing it back.
+const messagesVersion = 3
 
-// The versions of the payload formats, each named after a field that it has added. An older client drops such a
-// field when it reads an object and writes it back.
+// The oldest client that may update objects; see RequireSupportedClient.
 const (
-	MessagesWithStartWithin = 2 // of a job; release 0.6.0
-	MessagesWithMainFirst   = 3 // of an app
-
-	MessagesWithQueueDedupeWindow = 3
-	MessagesWithExcludeTables     = 3 // of a pipeline, and the compression of its Kafka sink
+	oldestSupportedMessages = 3
+	oldestSupportedRelease  = "0.7.0"
 )
 
 type serverHello struct {

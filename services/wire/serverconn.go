@@ -42,11 +42,6 @@ type serverConn struct {
 	messages      int   // the client's messagesVersion
 	status        clientStatus
 
-	// For ServerOptions.Screen; only the reading goroutine uses them.
-	agent       string
-	unversioned bool
-	versionErr  error
-
 	mu       sync.Mutex
 	calls    map[uint32]*call
 	streams  int
@@ -177,7 +172,6 @@ func (sc *serverConn) handshake() error {
 	sc.window = min(max(h.Window, 1), 1<<30)
 	sc.maxOut = max(h.MaxFrame, maxHelloBytes)
 	sc.messages = h.Messages
-	sc.agent, sc.unversioned = h.Agent, h.Messages == 0 && opts.Screen != nil
 
 	hello := serverHello{
 		MaxFrame: int(sc.limits.MaxFrameBytes), MaxRequests: sc.limits.MaxRequests, MaxStreams: sc.limits.MaxStreams,
@@ -320,16 +314,6 @@ func (sc *serverConn) handleRequest(fr frame, now int64) error {
 	head, payload, err := parseRequest(fr.body)
 	if err != nil {
 		return err
-	}
-
-	if sc.unversioned && sc.versionErr == nil {
-		sc.versionErr = sc.srv.opts.Screen(Unversioned{
-			Agent: sc.agent, Method: head.method, Stream: fr.typ == frameOpen, InSession: head.id.Session != 0, Payload: payload,
-		})
-	}
-	if sc.versionErr != nil {
-		sc.sendError(fr.id, errs.From(sc.versionErr))
-		return nil
 	}
 
 	m := sc.srv.mux.methods[head.method]

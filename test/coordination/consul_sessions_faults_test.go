@@ -13,9 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
-	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -157,22 +155,6 @@ func TestConsulSessionsFollowChecksAcrossNodes(t *testing.T) {
 		require.True(t, s.hasSession(t, saved))
 		s.write(t, "PUT agent/check/fail/alive")
 		require.False(t, s.hasSession(t, saved))
-	})
-}
-
-func TestConsulSessionChecksWaitForTheUpgrade(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-			n.Config.Consul.Listen = loopback.Addr(t)
-			n.Deps.ClusterVersion = clusterversion.SessionChecks - 1
-		}})
-		s := newConsulServer(t, c.Nodes[0].Config.Consul.Listen)
-		s.write(t, registerWeb)
-
-		require.Contains(t, s.send(t, "PUT session/create "+boundToAlive).body, "is required for sessions with health checks")
-		id := s.newSession(t, `{"Checks":["serfHealth"]}`)
-		s.write(t, "PUT agent/check/fail/alive", `PUT catalog/deregister {"Node":"`+machine+`"}`)
-		require.True(t, s.hasSession(t, id))
 	})
 }
 

@@ -7,12 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
-	"nekoq/internal/clusterversion"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
-	"nekoq/test/nodes"
 )
 
 func (h *scriptedHost) confirm(task api.Task) *api.Permit {
@@ -143,26 +141,10 @@ func TestLaterBatchesBeginAfterStartWithin(t *testing.T) {
 	})
 }
 
-// startWithOlderJobs applies a file before an upgrade, and again after it.
-func startWithOlderJobs(t *testing.T, file string) *site {
-	node := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-		neverOffline(&n.Config)
-		n.Config.Services.MQ = false
-		n.Deps.ClusterVersion = clusterversion.LateResults - 1
-	}}).Nodes[0]
-	siteAtItsVersion(t, node).applyJobs(file)
-
-	node.Stop()
-	node.Deps.ClusterVersion = clusterversion.LateResults
-	node.Start()
-	s := siteAtItsVersion(t, node)
-	s.applyJobs(file)
-	return s
-}
-
-func TestCommandOfAnOlderJobOutlastsItsAttempt(t *testing.T) {
+func TestAnUnboundCommandOutlastsItsAttempt(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		s := startWithOlderJobs(t, `{name: migrate, timeout: 2s, retry: {most: 1, wait: 1ms}, target: {hosts: {all: true, command: migrate, timeout: 1h}}}`)
+		s := startHosts(t)
+		s.applyJobs(`{name: migrate, timeout: 2s, retry: {most: 1, wait: 1ms}, target: {hosts: {all: true, command: migrate, timeout: 1h, bound_to_run: false}}}`)
 		db := s.host("db", "db")
 		succeed(t, s.root, &jobs.RunJob, &jobs.RunJobRequest{Job: "migrate"})
 
@@ -191,9 +173,10 @@ func TestBoundToRunDecidesWhetherTheJobsTimeoutEndsACommand(t *testing.T) {
 	})
 }
 
-func TestRunOfAnOlderJobDoesNotWaitForTheCommandThatItReplaces(t *testing.T) {
+func TestARunDoesNotWaitForTheUnboundCommandThatItReplaces(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		s := startWithOlderJobs(t, `{name: migrate, concurrency: replace, target: {hosts: {all: true, command: migrate}}}`)
+		s := startHosts(t)
+		s.applyJobs(`{name: migrate, concurrency: replace, target: {hosts: {all: true, command: migrate, bound_to_run: false}}}`)
 		db := s.host("db", "db")
 
 		for range 2 {

@@ -9,7 +9,6 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
@@ -45,13 +44,10 @@ func newSteadyQueue(t *testing.T, c *nodes.Cluster, producer, consumer *nodes.No
 	return q
 }
 
-// steadyQueueInCluster starts a cluster of a version, or of the latest for 0.
-func steadyQueueInCluster(t *testing.T, version uint32) *steadyQueue {
+func steadyQueueInCluster(t *testing.T) *steadyQueue {
 	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
 		onlyMessaging(&n.Config)
-		n.Deps.ClusterVersion = version
 	}})
-	time.Sleep(5 * time.Second) // for the cluster version
 	return newSteadyQueue(t, c, c.Followers()[0], c.Followers()[1])
 }
 
@@ -60,7 +56,7 @@ func inBothModes(t *testing.T, test func(*testing.T, *steadyQueue)) {
 		n := nodes.Local(t, onlyMessaging)
 		test(t, newSteadyQueue(t, nil, n, n))
 	})
-	virtual.Run(t, "cluster", func(t *testing.T) { test(t, steadyQueueInCluster(t, 0)) })
+	virtual.Run(t, "cluster", func(t *testing.T) { test(t, steadyQueueInCluster(t)) })
 }
 
 func (q *steadyQueue) publish(delay time.Duration) {
@@ -144,14 +140,6 @@ func TestTakeSharesTheEntryOfThePublish(t *testing.T) {
 	inBothModes(t, func(t *testing.T, q *steadyQueue) { require.InDelta(t, 2, q.entriesPerMessage(), 0.2) })
 }
 
-func TestNoTakeIsHeldBeforeTheUpgrade(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, clusterversion.Piggybacking-1)
-		require.InDelta(t, 3, q.entriesPerMessage(), 0.2)
-		require.Zero(t, q.cluster.Metric(nodes.HeldTakes))
-	})
-}
-
 func TestHeldTakeIsWithdrawnWhenItsConsumerLeaves(t *testing.T) {
 	inBothModes(t, func(t *testing.T, q *steadyQueue) {
 		q.deliver()
@@ -166,7 +154,7 @@ func TestHeldTakeIsWithdrawnWhenItsConsumerLeaves(t *testing.T) {
 
 func TestHeldTakeIsWithdrawnWhenItsNodeStops(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, 0)
+		q := steadyQueueInCluster(t)
 		q.deliver()
 		q.poll(t.Context(), q.consumer, longPoll)
 
@@ -266,7 +254,7 @@ func TestHeldTakeDelaysNoMessage(t *testing.T) {
 
 func TestIdleConsumerCausesNoCalls(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		q := steadyQueueInCluster(t, 0)
+		q := steadyQueueInCluster(t)
 		calls := func() float64 {
 			time.Sleep(2 * time.Second) // longer than a hold
 			before := q.cluster.Metric("nekoq_peer_calls_total")

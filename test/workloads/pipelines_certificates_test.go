@@ -75,10 +75,7 @@ func TestClientCertificateOfADatabase(t *testing.T) {
 		require.Equal(t, outgoing.Hidden, shown.Source.Postgres.TLS.Key.Value)
 		require.Equal(t, bundle, shown.Source.Postgres.TLS.Cert.Value)
 
-		// An older runtime would connect without verifying the server.
-		s.runtime("old", func(r *fakeRuntime) { r.Protocol = api.Protocol })
-		s.await("p", api.Pending, "a version that supports tls")
-		current := s.runtime("current", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
+		current := s.runtime("current")
 		require.Equal(t, key, current.task("p").Spec.Source.Postgres.TLS.Key.Value)
 
 		// A hidden key is kept only for the same server.

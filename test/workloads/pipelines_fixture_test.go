@@ -108,6 +108,7 @@ type fakeRuntime struct {
 
 func (s *site) runtime(name string, changes ...func(*fakeRuntime)) *fakeRuntime {
 	f := &fakeRuntime{t: s.t, client: s.root, PollRequest: api.PollRequest{Runtime: api.Runtime{Name: name, Instance: rand.Text(), Files: true}}}
+	f.Protocol = api.OldestProtocol
 	for _, change := range changes {
 		change(f)
 	}

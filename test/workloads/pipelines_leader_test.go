@@ -187,7 +187,7 @@ func TestFollowersForwardAndANewLeaderKeepsTheHolders(t *testing.T) {
 		}
 		succeed(t, sites[0].root, &api.Apply, definition(t, "p", fileCopy))
 
-		holder := &api.PollRequest{Runtime: api.Runtime{Name: "holder", Instance: "1", Files: true}}
+		holder := &api.PollRequest{Runtime: api.Runtime{Name: "holder", Instance: "1", Files: true, Protocol: api.OldestProtocol}}
 		var tasks []api.Task
 		wait.For(t, "the task is assigned", func() bool {
 			tasks = succeed(t, sites[0].root, &api.Poll, holder).Tasks
@@ -209,7 +209,7 @@ func TestFollowersForwardAndANewLeaderKeepsTheHolders(t *testing.T) {
 		old.Stop()
 		c.Leader(old).WaitReady()
 		sites = slices.DeleteFunc(sites, func(s *site) bool { return s.node == old })
-		require.Empty(t, succeed(t, sites[0].root, &api.Poll, &api.PollRequest{Runtime: api.Runtime{Name: "idle", Instance: "2", Files: true}}).Tasks)
+		require.Empty(t, succeed(t, sites[0].root, &api.Poll, &api.PollRequest{Runtime: api.Runtime{Name: "idle", Instance: "2", Files: true, Protocol: api.OldestProtocol}}).Tasks)
 		require.Equal(t, api.Pending, succeed(t, sites[1].root, &api.Get, &api.Ref{Name: "p"}).State)
 		awaitRunning(sites[0], sites[1])
 	})

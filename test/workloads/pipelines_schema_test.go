@@ -29,20 +29,11 @@ func TestSchemaNeedsRowsOfTables(t *testing.T) {
 	})
 }
 
-func TestSchemaIsKeptFromOlderRuntimes(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		s := startPipelines(t)
-		s.apply("p", tableSource+","+tableSink)
-		s.runtime("old").task("p")
-		failWith(t, errs.FailedPrecond, "printing the schema", s.root, &api.GetSchema, &api.Ref{Name: "p"})
-	})
-}
-
 func TestSchemaIsNotRedacted(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
 		s.apply("p", tableSource+`,"steps":[{"constant":1},{"original":true},{"filter":{"type":["a"]}}],`+tableSink)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
+		r := s.runtime("r")
 		ask := func(result api.ProbeResult) (*api.TargetSchema, error) {
 			response := begin(t, s.root, &api.GetSchema, &api.Ref{Name: "p"})
 			result.Runtime, result.ID = "r", r.probe(api.ProbeSchema).ID

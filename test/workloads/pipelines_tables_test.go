@@ -20,7 +20,7 @@ func recopy(name string, tables ...string) *api.RecopyRequest {
 func TestTablesChangeAtThePosition(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
+		r := s.runtime("r")
 		s.apply("p", database, `"mode":"copy"`)
 		task := r.task("p")
 		last := r.batch(task, 1, "here")
@@ -54,57 +54,25 @@ func TestTablesChangeAtThePosition(t *testing.T) {
 	})
 }
 
-func TestOlderRuntimeGetsNoOptionThatItWouldIgnore(t *testing.T) {
+// An older runtime would ignore options such as exclude_tables.
+func TestARuntimeGetsTasksOnlyWithASupportedProtocol(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startPipelines(t)
-		r := s.runtime("r")
-		require.GreaterOrEqual(t, r.poll().Protocol, api.ProtocolWithExcludedTables)
-		all := map[string]string{
-			"recopied": database,
-			"pattern":  withTables(`["\"Sales\".*"]`),
-			"columns":  withTables(`["orders"],"exclude_columns":["*.password"]`),
-			"exclude":  `"source":{"file":{"path":"in/*","exclude":["*.tmp"]}},"sink":{"file":{"path":"out"}}`,
-			"http":     `"source":{"file":{"path":"in"}},"sink":{"http":{"url":{"value":"http://one.invalid"},"concurrency":2}}`,
-		}
-		for name, members := range all {
-			s.apply(name, members)
-		}
-		r.task("recopied")
-		succeed(t, s.root, &api.Recopy, recopy("recopied", "orders"))
+		s.apply("p", database)
 
-		for name := range all {
-			s.await(name, api.Pending, "a version that supports")
-		}
-		r.Protocol = api.ProtocolWithCertificates
-		for name := range all {
-			r.task(name)
-		}
-	})
-}
+		// The runtime of 0.7.0 names its protocol once it has an offer.
+		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = 0 })
+		offer := r.poll()
+		require.Equal(t, api.OldestProtocol, offer.Protocol)
+		require.Empty(t, offer.Tasks)
 
-func TestCompressionNeedsARuntimeThatKnowsIt(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		s := startPipelines(t)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
-		s.apply("p", `"source":{"file":{"path":"in"}},"sink":{"kafka":{"brokers":["one.invalid:9092"],"topic":"t","compression":"none"}}`)
-		s.await("p", api.Pending, "a version that supports sink.kafka.compression")
+		r.Version = offer.Version
+		for r.Protocol = range api.OldestProtocol {
+			failWith(t, errs.VersionTooOld, "upgrade it to 0.7.0", s.root, &api.Poll, &r.PollRequest)
+		}
+		s.await("p", api.Pending, "no runtime is connected")
 
-		r.Protocol = api.ProtocolWithExcludedTables
+		r.Protocol, r.Version = api.OldestProtocol, 0
 		r.task("p")
-	})
-}
-
-func TestExcludedTablesNeedARuntimeThatKnowsThem(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		s := startPipelines(t)
-		r := s.runtime("r", func(r *fakeRuntime) { r.Protocol = api.ProtocolWithCertificates })
-		s.apply("p", withTables(`["*"],"exclude_tables":["tmp_*"]`))
-		s.await("p", api.Pending, "a version that supports exclude_tables")
-
-		// The position still counts by the first definition.
-		s.apply("p", withTables(`["*"]`))
-		s.await("p", api.Pending, "a version that supports exclude_tables")
-		r.Protocol = api.ProtocolWithExcludedTables
-		require.Len(t, r.task("p").InitialTables, 2)
 	})
 }

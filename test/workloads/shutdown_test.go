@@ -16,7 +16,6 @@ import (
 
 	"nekoq/configs"
 	hosts "nekoq/hosts/api"
-	"nekoq/internal/clusterversion"
 	mq "nekoq/mq/api"
 	jobs "nekoq/scheduling/api"
 	"nekoq/services/operation"
@@ -284,19 +283,6 @@ func TestStoppingNodeHandsOverARunOnHosts(t *testing.T) {
 
 		web1.finish(task, hosts.OK, "")
 		s.awaitRun("backup", jobs.Succeeded)
-	})
-}
-
-func TestStoppingNodeKeepsARunOnHostsThatItCannotHandOver(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-			neverOffline(&n.Config)
-			n.Deps.ClusterVersion = clusterversion.HandedOverRuns - 1
-		}})
-		s := siteOf(t, c.Leader())
-		startRunOnHost(s)
-
-		assert.InDelta(t, 5, (<-beginStop(s.node)).Seconds(), 1, "seconds until the node had stopped")
 	})
 }
 

@@ -123,12 +123,6 @@ func (s *Service) checkWithSchema(
 		return validateContent(ctx, c.Type, b, schema)
 	}
 
-	if c.Filters {
-		if err := checkFiltersAreKnown(v); err != nil {
-			return err
-		}
-	}
-
 	// The gate has not seen a stored content, whose references may have been written by another user.
 	if err := auth.Ask(ctx, s.auth, needsOfContent(a, c, b)); err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -65,9 +64,7 @@ func (d *dependantsChecker) Check(ctx context.Context, steps []state.Step, isRet
 		return checked, err
 	}
 	checked.Warnings = warnings
-	if v.ClusterVersion() >= clusterversion.ConfigDependants { // during an upgrade, the check misses a simultaneous change
-		checked.Steps = withGuard(steps, guard)
-	}
+	checked.Steps = withGuard(steps, guard)
 	return checked, nil
 }
 

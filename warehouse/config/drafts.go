@@ -18,9 +18,6 @@ import (
 
 // DraftDeletion proposes the deletion of an item, in place of its draft.
 func (s *Service) DraftDeletion(ctx context.Context, req api.ChangeRequest) (*api.Item, error) {
-	if err := checkReviewIsKnown(ctx, s.replica, "drafted deletions"); err != nil {
-		return nil, err
-	}
 	return s.changeItem(ctx, table.DoDraftDeletion, req)
 }
 

@@ -6,10 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/quoting"
 	"nekoq/services/auth"
-	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 )
 
@@ -29,14 +27,6 @@ func hasFilters(b []byte) bool {
 		}
 	}
 	return false
-}
-
-// checkFiltersAreKnown rejects ${group/key|json} while some nodes would serve it as plain text.
-func checkFiltersAreKnown(v *state.View) error {
-	if v.ClusterVersion() < clusterversion.ConfigDependants {
-		return state.ErrVersionTooOld("references with |json", clusterversion.ConfigDependants, v.ClusterVersion())
-	}
-	return nil
 }
 
 // needsOfContent is api.NeedsOfReferences for a stored content.

@@ -4,11 +4,9 @@ import (
 	"context"
 
 	"nekoq/internal/clusterversion"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
-	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
 
@@ -43,13 +41,5 @@ func markForced(ctx context.Context, v *state.View, ops []table.Op) {
 	mayUndo := isForced(ctx) || replica.DraftOf(ctx) != nil
 	for i := range ops {
 		ops[i].Force = mayUndo && v.ClusterVersion() >= clusterversion.ConfigConflicts
-	}
-}
-
-// auditForce records a forced change in a cluster whose appliers get no guard, and so cannot do that.
-func (s *Service) auditForce(ctx context.Context, ops []table.Op) {
-	for i := range ops {
-		forced := auth.Demand{Action: table.ForceAction, Resource: api.Resource(ops[i].Area, ops[i].Group, ops[i].Key)}
-		auth.Note(s.auth, auth.FromContext(ctx), forced, nil)
 	}
 }

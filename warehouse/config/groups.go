@@ -39,17 +39,6 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 		seen[included] = true
 	}
 
-	// Older nodes cannot read the field, and no group requires review while there are any.
-	if g.Review != nil && !*g.Review {
-		version, err := replica.Read(ctx, s.replica, replica.Linearizable, (*state.View).ClusterVersion)
-		if err != nil {
-			return nil, err
-		}
-		if version < clusterversion.ConfigReview {
-			g.Review = nil
-		}
-	}
-
 	g.Stamp = api.Stamp{}
 	to := replica.Conditional(s.replica, g.New, g.IfRevision, state.RowByName(table.Groups, "group", g.Name))
 	stored, _, err := replica.SubmitFor[table.Group](ctx, to, table.KindGroupPut, (*table.Group)(&g))

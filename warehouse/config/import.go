@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -276,10 +275,6 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 	}
 	if err := s.prepareParts(v, batch, item, &op, check); err != nil {
 		return nil, "", err
-	}
-	if v.ClusterVersion() < clusterversion.StaleDrafts && slices.ContainsFunc(op.Parts, isStalePart) {
-		batch.warn(item.Address, "it has a stale draft, scheduled or canary release, which undoes later releases; "+
-			"publishing it causes no warning, because not all nodes are upgraded")
 	}
 	if secret {
 		if err := s.encryptOp(ctx, v, row, exists, &op); err != nil {

@@ -8,7 +8,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
 )
@@ -125,14 +124,11 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op, steps []api.S
 		rows[i] = &row
 	}
 
-	// An older CLI takes the revisions from a list of its own, and cannot ask for the check.
 	reviews := newReviewSet(s, v)
-	if asSeen || wire.ClientPredates(ctx, wire.MessagesWithStartWithin) {
+	if asSeen {
 		if err := checkAsSeen(ctx, reviews, rows...); err != nil {
 			return err
 		}
-	}
-	if asSeen {
 		if err := checkNoneMissing(ctx, reviews, rows); err != nil {
 			return err
 		}

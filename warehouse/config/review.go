@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -225,15 +224,6 @@ func withReferrer(ctx context.Context, authorizer auth.Authorizer, err error, re
 	explained := *errs.From(err)
 	explained.Message += " (the reference is in a release or a draft of " + referrer.Path() + ")"
 	return &explained
-}
-
-// checkReviewIsKnown rejects a request for what, while some nodes would not understand it.
-func checkReviewIsKnown(ctx context.Context, r replica.Replica, what string) error {
-	version, err := replica.Read(ctx, r, replica.Linearizable, (*state.View).ClusterVersion)
-	if err == nil && version < clusterversion.ConfigReview {
-		return state.ErrVersionTooOld(what, clusterversion.ConfigReview, version)
-	}
-	return err
 }
 
 // withReviewSet calls fn with the set of the latest state.

@@ -17,14 +17,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -161,17 +159,9 @@ type written struct {
 // write proposes ops as one atomic batch, unless they would break a dependant. Every change of an item goes through it,
 // and it sets their fields UsedBy and Force.
 func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
-	if slices.ContainsFunc(ops, func(o table.Op) bool { return o.HasFilters() }) {
-		if err := replica.WithView(ctx, s.replica, replica.Linearizable, checkFiltersAreKnown); err != nil {
-			return written{}, err
-		}
-	}
-
 	var reason *use
 	var draftWarning string
-	var version uint32
 	err := withReviewSet(ctx, s, func(r *reviewSet) error {
-		version = r.view.ClusterVersion()
 		markForced(ctx, r.view, ops)
 		r.mark(ops)
 		reason = r.firstUse(ops)
@@ -200,9 +190,6 @@ func (s *Service) write(ctx context.Context, ops ...table.Op) (written, error) {
 	}
 	if err != nil {
 		return written{}, err
-	}
-	if isForced(ctx) && version < clusterversion.ConfigDependants {
-		s.auditForce(ctx, ops)
 	}
 
 	result, err := record.Decode[table.WriteResult](res.Data)

@@ -47,5 +47,3 @@ func archivedBase(item *api.Archived, p *api.ArchivedPart) (base uint64, isStale
 	}
 	return from.Number, !bytes.Equal(from.Bytes, latest.Bytes)
 }
-
-func isStalePart(p table.Part) bool { return p.Kind != api.PartHistory && p.Release != nil }

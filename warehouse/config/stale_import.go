@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
@@ -71,7 +70,7 @@ func (r staleReporter) warnOfImport(v *state.View, batch *importBatch, ops []tab
 		}
 		undoes := review.undoesChangesSince(from.base)
 		hasStaleContents := op.Verb == table.DoImport || (op.Verb == table.DoDraft && undoes)
-		if hasStaleContents && !from.uncertain && v.ClusterVersion() >= clusterversion.StaleDrafts {
+		if hasStaleContents && !from.uncertain {
 			op.SetBase(from.base)
 		}
 		if !undoes {

@@ -567,9 +567,6 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 		if req.Bytes != nil || req.Type != "" || req.Secret != nil {
 			return nil, errs.Invalid("draft", true, "no content, content_type or secret with draft; the canary release gets those of the draft")
 		}
-		if err := checkReviewIsKnown(ctx, s.replica, "canary releases from a draft"); err != nil {
-			return nil, err
-		}
 		op.FromDraft = true
 		return s.publishStored(ctx, op, reviewedDraft(ctx, s, req.IfRevision))
 	}

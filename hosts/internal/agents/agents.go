@@ -20,6 +20,7 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
+	"nekoq/services/wire"
 )
 
 // Config holds the intervals of agents.
@@ -145,6 +146,11 @@ func (r *Registry) Connected() []string {
 const maxStreamsPerHost = 4
 
 func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Source[api.Assignment], error) {
+	// Without this stream, an agent keeps its apps as they are.
+	if err := wire.RequireSupportedClient(ctx, "serve as an agent"); err != nil {
+		return nil, err
+	}
+
 	// After a linearizable read this node is not behind what another node has sent the agent.
 	host, err := r.caller(ctx, replica.Linearizable)
 	if err != nil {

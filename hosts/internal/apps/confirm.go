@@ -10,7 +10,6 @@ import (
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -138,9 +137,6 @@ func (s *Service) ReportHook(ctx context.Context, r *api.HookReport) (*api.Permi
 
 // lostHook returns the latest hook that was given up without a report, or nil. It may run until its deadline.
 func (a *appView) lostHook() (lost *table.Hook, err error) {
-	if a.view.ClusterVersion() < clusterversion.LateResults {
-		return nil, nil
-	}
 	releases, err := table.Releases(a.view, a.Key)
 	for _, release := range releases {
 		if release.Hook != nil && release.Hook.IsAssumedLost() {

@@ -74,7 +74,7 @@ func (p *progress) lostHookMayRun() bool {
 func (p *progress) catchUp(trials selection) decision {
 	// A host that runs nothing, or is no longer selected, has nothing to try.
 	free := filter(p.all(), func(m *member) bool {
-		skipsTrial := !p.upgraded || m.leaving || m.idle
+		skipsTrial := m.leaving || m.idle
 		return m.held && !m.maintenance && skipsTrial
 	})
 	if exists(free) || len(p.strayHolds) > 0 {
@@ -236,7 +236,7 @@ func (p *progress) complete() decision {
 			d.Pending = append(d.Pending, m.Name)
 		}
 
-		needsTrial := p.upgraded && m.ran && !m.moved && !m.leaving
+		needsTrial := m.ran && !m.moved && !m.leaving
 		staysBehind := m.behind && (p.reverting || p.Kind == table.RolloutRestart)
 		if (missed && (m.maintenance || needsTrial)) || staysBehind {
 			d.Hosts = append(d.Hosts, m.HostID)

@@ -117,8 +117,6 @@ func (a *appView) forHost(release *table.Release, host *table.Host, blocked stri
 	out := &api.HostRelease{Number: release.Number}
 	if err := a.fillRelease(out, release, host, blocked); err != nil {
 		out.Env, out.Error = nil, err.Error()
-	} else {
-		guardNewOptions(out)
 	}
 	encoded, _ := json.Marshal(out) // strings and numbers always encode
 	if len(encoded) > *room {

@@ -61,24 +61,6 @@ type unled struct{ replica.Replica }
 
 func (unled) OnLeader(string, func(context.Context, uint64)) {}
 
-// outdated applies commands itself, because a started replica raises the cluster version.
-type outdated struct {
-	replica.Replica
-	machine *state.Machine
-}
-
-func (o outdated) Propose(_ context.Context, cmd command.Command) (replica.Result, error) {
-	index, _ := o.machine.Applied()
-	results, err := o.machine.ApplyEntry(index+1, local.Term, command.AppendBatch(nil, []command.Command{cmd}))
-	if err != nil {
-		return replica.Result{}, err
-	}
-	if results[0].Err != nil {
-		return replica.Result{}, results[0].Err
-	}
-	return replica.Result{Data: results[0].Data}, nil
-}
-
 type oneNode struct{ operation.Nodes }
 
 func (oneNode) Self() string     { return "n1" }
@@ -125,24 +107,20 @@ func newFixtureAt(t *testing.T, clusterVersion uint32, hosts ...string) *fixture
 	hub := watch.NewHub(watch.Options{})
 	machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Events: hub, Mode: state.Volatile})
 	require.NoError(t, err)
-	r, err := local.New(local.Options{NodeID: "n1", Machine: machine, Clock: clock, Logger: slog.Default(), Config: local.DefaultConfig()})
+	_, err = machine.ApplyEntry(1, 1, command.AppendBatch(nil, []command.Command{state.SetClusterVersion(clusterVersion)}))
 	require.NoError(t, err)
-	var log replica.Replica = outdated{r, machine}
-	if clusterVersion == state.MaxClusterVersion {
-		log = r
-		r.Start()
-	}
+	r, err := local.New(local.Options{NodeID: "n1", Machine: machine, Clock: clock, Logger: slog.Default(), Config: local.DefaultConfig(), ManualUpgrade: true})
+	require.NoError(t, err)
+	r.Start()
 	t.Cleanup(func() {
 		require.NoError(t, r.Shutdown(context.Background()))
 		hub.Close()
 		require.NoError(t, machine.Close())
 	})
-	_, err = log.Propose(t.Context(), state.SetClusterVersion(clusterVersion))
-	require.NoError(t, err)
 
 	f := &fixture{t: t, clock: clock, config: map[string]ConfigValue{}}
 	f.Service = New(platform.Deps{
-		Replica: unled{log}, Events: hub, Nodes: oneNode{}, Areas: func() platform.Areas { return areaTree{} }, Auth: f,
+		Replica: unled{r}, Events: hub, Nodes: oneNode{}, Areas: func() platform.Areas { return areaTree{} }, Auth: f,
 		Clock: f.clock, Logger: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
 	}, Outside{
 		Keys: seal.NewKeyring(seal.NewKey()), LookupConfig: f.lookup, ConfigTopic: watch.TopicConfig, AreaTopic: watch.TopicConfig,

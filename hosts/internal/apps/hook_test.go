@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
-	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
@@ -125,17 +124,4 @@ func TestReleaseWaitsForTheHookOfItsPredecessor(t *testing.T) {
 	f.clock.Advance(10*time.Minute + time.Second)
 	require.False(t, a.reportHook(2, "late", "", ""))
 	require.Equal(t, api.Skipped, f.app().Latest.BeforeRelease.State)
-}
-
-func TestNewOptionsAreKeptFromOlderNodesAndAgents(t *testing.T) {
-	_, err := newFixtureAt(t, 2).try(version("1", withHook))
-	requireCode(t, errs.VersionTooOld, err)
-
-	f := newFixture(t, "a")
-	f.apply(version("1", func(s *api.AppSpec) { s.Service = &api.ServiceSpec{} }))
-	f.apply(version("2", withHook))
-	task := f.agents[0].tasks[0]
-	require.Empty(t, task.Run.Error, "no default is a new option")
-	require.Contains(t, task.Stage.Error, "too old for the option before_release")
-	require.Empty(t, task.Stage.Rejection())
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +16,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/outgoing"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -70,17 +68,9 @@ func (s *Service) Report(ctx context.Context, r *api.InstanceReports) (*operatio
 func storedInstance(app string, r *api.InstanceReport) table.Instance {
 	return table.Instance{
 		App: app, Incarnation: r.Incarnation, State: r.State, Release: r.Release, PID: r.PID, Port: r.Port, Restarts: r.Restarts,
-		Started: r.Started, Message: hideResponse(r.Message), Step: r.Step, StepDone: r.StepDone,
-		StepError: hideResponse(r.StepError), Staged: r.Staged, StageError: r.StageError,
+		Started: r.Started, Message: r.Message, Step: r.Step, StepDone: r.StepDone,
+		StepError: r.StepError, Staged: r.Staged, StageError: r.StageError,
 	}
-}
-
-var quotedResponse = regexp.MustCompile(`(?s)(: GET /[^"]*)".*`)
-
-// hideResponse removes what an older agent quotes of a malformed response to a health check, which may
-// hold any part of a secret.
-func hideResponse(message string) string {
-	return quotedResponse.ReplaceAllString(message, "${1}"+outgoing.Hidden)
 }
 
 // Token returns the access token with which one of the calling host's apps calls a service that it uses.

@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
-	"nekoq/internal/clusterversion"
 )
 
 // merge applies a definition of shop as a manifest does, settles, and returns why the app was kept.
@@ -20,18 +19,16 @@ func (f *fixture) merge(spec api.AppSpec, wantRelease uint64) (kept string) {
 }
 
 func TestUnchangedDefinitionKeepsARollback(t *testing.T) {
-	for _, clusterVersion := range []uint32{clusterversion.AppliedDefinitions - 1, clusterversion.AppliedDefinitions} {
-		f := newFixtureAt(t, clusterVersion, "a")
-		f.merge(version("1"), 1)
-		f.merge(version("2"), 2)
-		require.NoError(t, f.rollBack(0))
-		require.Equal(t, "release 2 was rolled back", f.merge(version("2"), 2))
-		f.expect(api.AppRunning, "1 2 1")
+	f := newFixture(t, "a")
+	f.merge(version("1"), 1)
+	f.merge(version("2"), 2)
+	require.NoError(t, f.rollBack(0))
+	require.Equal(t, "release 2 was rolled back", f.merge(version("2"), 2))
+	f.expect(api.AppRunning, "1 2 1")
 
-		require.True(t, f.apply(version("2")), "applying the app alone starts it again")
-		require.Empty(t, f.merge(version("2"), 3))
-		f.expect(api.AppRunning, "2")
-	}
+	require.True(t, f.apply(version("2")), "applying the app alone starts it again")
+	require.Empty(t, f.merge(version("2"), 3))
+	f.expect(api.AppRunning, "2")
 }
 
 func TestRollbackOutlastsNewConfiguration(t *testing.T) {

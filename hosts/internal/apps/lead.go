@@ -10,7 +10,6 @@ import (
 
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/statetable"
 	"nekoq/services/auth"
@@ -271,8 +270,6 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		return nil, err
 	}
 	payload.IfRevision = a.Revision
-	if a.view.ClusterVersion() >= clusterversion.Owners {
-		payload.Owner = a.ownerOf(base)
-	}
+	payload.Owner = a.ownerOf(base)
 	return payload, nil
 }

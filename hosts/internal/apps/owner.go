@@ -10,7 +10,6 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -125,7 +124,7 @@ func (a *appView) lends(demand auth.Demand) func(*table.Release) bool {
 
 // recordRevoked returns a command that brings Revoked up to date in one release, or nil if all are.
 func (a *appView) recordRevoked() *proposal {
-	if auth.AllowsAll(a.service.Auth) || a.view.ClusterVersion() < clusterversion.Owners {
+	if auth.AllowsAll(a.service.Auth) {
 		return nil
 	}
 

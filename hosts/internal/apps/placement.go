@@ -10,7 +10,6 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -74,8 +73,6 @@ func (a *appView) spec(release *table.Release) (*api.AppSpec, error) {
 	return &spec, err
 }
 
-func (a *appView) upgraded() bool { return a.view.ClusterVersion() >= clusterversion.AgentProtocol }
-
 // defining returns the release that defines the app now: the one that it runs or is moving to,
 // and else the newest.
 func (a *appView) defining() (*table.Release, error) { return a.release(cmp.Or(a.Target(), a.Latest)) }
@@ -134,9 +131,7 @@ func (a *appView) place(host *table.Host) (p placement, err error) {
 
 	if pin != nil {
 		p.pin = *pin
-		if a.upgraded() {
-			p.kept = selecting(table.KeptRelease(a.view, a.App, host.Name, pin))
-		}
+		p.kept = selecting(table.KeptRelease(a.view, a.App, host.Name, pin))
 	}
 
 	p.mayUndo = a.mayUndo(&p)

@@ -14,7 +14,6 @@ import (
 type progress struct {
 	table.Rollout      // zero if there is none
 	reverting     bool // see table.App.Reverting
-	upgraded      bool // the cluster has clusterversion.AgentProtocol
 
 	canary    int
 	manual    bool
@@ -137,7 +136,7 @@ func (a *appView) progress(instances []instance) (*progress, error) {
 	}
 
 	p := &progress{
-		Rollout: *cmp.Or(a.Rollout, &table.Rollout{}), reverting: a.Reverting(), upgraded: a.upgraded(),
+		Rollout: *cmp.Or(a.Rollout, &table.Rollout{}), reverting: a.Reverting(),
 		canary: spec.Update.Canary, manual: spec.Update.Promote == api.PromoteManual, deadline: time.Duration(spec.Update.Deadline),
 		hookDue: release.Hook != nil && release.Hook.State == api.Queued, batchSpec: spec.Update.Batch,
 	}

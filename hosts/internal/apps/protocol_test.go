@@ -2,42 +2,53 @@ package apps
 
 import (
 	"encoding/json"
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
-	"nekoq/internal/clusterversion"
-	"nekoq/services/errs"
 )
 
-func withMainFirst(s *api.AppSpec) { s.Stop.MainFirst = true }
+// An agent ignores an option that it does not know, and would run the app without it.
+func TestTheOldestAgentKnowsEveryOption(t *testing.T) {
+	known := strings.Fields(`hosts package command user env uses handles files package_file
+		service service.port service.check service.check.http service.check.https service.check.host service.check.command
+		service.check.interval service.check.timeout
+		restart restart.memory restart.unhealthy restart.on_change
+		update update.canary update.promote update.batch update.healthy_for update.deadline
+		stop stop.signal stop.grace stop.main_first
+		before_release before_release.command before_release.timeout`)
 
-func TestMainFirstIsKeptFromOlderNodesAndAgents(t *testing.T) {
-	_, err := newFixtureAt(t, clusterversion.StopMainFirst-1).try(version("1", withMainFirst))
-	requireCode(t, errs.VersionTooOld, err)
-	require.ErrorContains(t, err, "stop.main_first")
-
-	f := newFixture(t, "a")
-	f.apply(version("1"))
-	f.apply(version("2", withHook, withMainFirst))
-	staged := f.agents[0].tasks[0].Stage
-	require.Equal(t, 2, staged.Protocol)
-	require.Contains(t, staged.Error, "too old for the option stop.main_first")
-	require.Empty(t, staged.Rejection())
+	require.ElementsMatch(t, known, optionsOf(reflect.TypeFor[api.AppSpec](), ""),
+		"a release with a new option needs a new version of the protocol; see api.HostRelease.Protocol")
 }
 
-// If one of these options needed a newer protocol, the agents of 0.6.0 would reject apps that they have always run.
-func TestOptionsOfProtocol1NeedNoNewerOne(t *testing.T) {
+// optionsOf names the fields of a struct, at any depth.
+func optionsOf(typ reflect.Type, prefix string) (options []string) {
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	if typ.Kind() != reflect.Struct {
+		return nil
+	}
+
+	for field := range typ.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		options = append(options, prefix+name)
+		options = append(options, optionsOf(field.Type, prefix+name+".")...)
+	}
+	return options
+}
+
+// With other bytes, applying the same file again would roll out a release.
+func TestAStoredDefinitionKeepsItsEncoding(t *testing.T) {
 	const stored = `{"command":["shop"],"service":{"check":{"https":"/","host":"shop","command":["check"]}},` +
 		`"stop":{"signal":"INT","grace":"5s"},"files":{"a":"b"},"package_file":"shop","before_release":{"command":["migrate"],"timeout":"5s"}}`
 	var spec api.AppSpec
 	require.NoError(t, json.Unmarshal([]byte(stored), &spec))
 
-	protocol, _ := neededProtocol(&spec)
-	require.Equal(t, 1, protocol)
-
-	// With other bytes, applying the same file again would roll out a release.
 	encoded, err := json.Marshal(&spec)
 	require.NoError(t, err)
 	require.Equal(t, stored, string(encoded))

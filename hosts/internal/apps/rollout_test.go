@@ -177,20 +177,6 @@ func TestReturningHostKeepsItsReleaseIfTheNewOneFails(t *testing.T) {
 	require.Empty(t, f.alertCodes())
 }
 
-func TestAbsentHostsFollowDuringAnUpgrade(t *testing.T) {
-	f := newFixtureAt(t, 2, "a", "b", "c")
-	f.apply(version("1"))
-	f.agents[0].setOnline(false)
-	f.agents[1].setMaintenance(true)
-	f.apply(version("2"))
-
-	f.agents[0].setOnline(true)
-	f.agents[1].setMaintenance(false)
-	f.settle()
-	f.expect(api.AppRunning, "1 2", "1 2", "1 2")
-	require.True(t, f.agents[0].tasks[0].MayUndo)
-}
-
 func TestSilentHostFailsTheReleaseAfterItsDeadline(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	f.apply(version("1"))

@@ -24,7 +24,7 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 	app.Revision = 0
 
 	changed, valid := journal.Since(t.journal)
-	valid = valid && reflect.DeepEqual(app, t.app) && t.progress.upgraded == a.upgraded()
+	valid = valid && reflect.DeepEqual(app, t.app)
 	for area, within := range t.within {
 		valid = valid && within == a.service.Within(area, a.Area())
 	}

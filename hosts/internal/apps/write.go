@@ -9,7 +9,6 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -45,10 +44,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if s.Areas().Levels(r.Area) == nil && !view.IsDraft() { // the applier knows a draft's areas
 			return errs.New(errs.NotFound, "area: area %q not found; create it first", r.Area).With(errs.Detail{Field: "area", Value: r.Area})
 		}
-		if err := s.keepMainFirst(ctx, view, r.AppRef, &spec); err != nil {
-			return err
-		}
-		if err := requireProtocol(view, &spec); err != nil {
+		if err := s.checkClient(ctx, view, r.AppRef); err != nil {
 			return err
 		}
 		if err := s.checkPlatforms(ctx, view, r.Area, &spec); err != nil {
@@ -119,28 +115,16 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	return &api.AppliedApp{App: *app, Changed: applied.Changed, Release: release}, nil
 }
 
-// keepMainFirst copies stop.main_first from the app's definition, if the caller is a Go client or CLI that does not
-// know it. Such a client drops the option when it reads an app, and the app would no longer stop as its author wants.
-func (s *Service) keepMainFirst(ctx context.Context, view *state.View, ref api.AppRef, spec *api.AppSpec) error {
-	if !wire.ClientPredates(ctx, wire.MessagesWithMainFirst) {
+// checkClient lets a client that is too old create an app, but not update one.
+func (s *Service) checkClient(ctx context.Context, view *state.View, ref api.AppRef) error {
+	tooOld := wire.RequireSupportedClient(ctx, "update an app")
+	if tooOld == nil {
 		return nil
 	}
-	app, err := s.getApp(view, ref.String())
-	if errs.Has(err, errs.NotFound) {
+	if _, err := s.getApp(view, ref.String()); errs.Has(err, errs.NotFound) {
 		return nil
-	} else if err != nil {
-		return err
 	}
-
-	release, err := app.defining()
-	if err != nil || release == nil {
-		return err
-	}
-	current, err := app.spec(release)
-	if err == nil && current.Stop.MainFirst {
-		spec.Stop.MainFirst = true
-	}
-	return err
+	return tooOld
 }
 
 // checkUploads anticipates the applier's check of the packages for a draft.
@@ -226,7 +210,7 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 		}
 
 		payload.Incarnation, payload.Release = app.Incarnation, release.Number
-		if r.Release == 0 && app.view.ClusterVersion() >= clusterversion.ConditionalRollback {
+		if r.Release == 0 {
 			payload.IfLatest = app.Latest
 		}
 		payload.Hashes, _ = app.presentHashes(ctx, release) // an item that is gone does not prevent a rollback

@@ -6,7 +6,6 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/table"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -67,9 +66,6 @@ func inquiryAbout(view *state.View, id uint64) (*api.Task, error) {
 
 // linkAttempt copies into a command what its request says about the work that it is an attempt of.
 func linkAttempt(view *state.View, r *api.DispatchRequest, spec *table.Spec) error {
-	if view.ClusterVersion() < clusterversion.LateResults {
-		return nil
-	}
 	if !r.StartBy.IsZero() {
 		spec.StartBy = r.StartBy.UnixNano()
 	}

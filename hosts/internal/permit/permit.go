@@ -11,7 +11,6 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
-	"nekoq/services/errs"
 )
 
 const (
@@ -38,15 +37,11 @@ func (r *Response) Stale() bool {
 }
 
 // Await asks until the cluster permits or refuses the work. It fails only when ctx ends.
-// A node that is too old for the request permits everything.
 func Await(ctx context.Context, ask func(context.Context) (*api.Permit, error)) (*Response, error) {
 	retry := backoff.Backoff{Min: minRetry, Max: maxRetry}
 	for life := minLife; ; {
 		asked := time.Now()
 		p, err := ask(ctx)
-		if errs.Has(err, errs.Unimplemented) {
-			p, err = &api.Permit{}, nil
-		}
 
 		if err == nil && !p.Wait {
 			r := &Response{Refusal: p.Refusal, expires: asked.Add(life)}

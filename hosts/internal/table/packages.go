@@ -115,11 +115,6 @@ func ScanPackages(r state.Reader, from string, fn func(*Package) bool) error {
 
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
 func CheckPackageQuota(r state.Reader, levels Levels, add *PutPackage) error {
-	// An upload asks before it writes files, which is long before its command is checked.
-	if r.ClusterVersion() < clusterversion.Hosts {
-		return state.ErrVersionTooOld("packages", clusterversion.Hosts, r.ClusterVersion())
-	}
-
 	rows, bytes, err := TallyPackages(r, levels, add.MaxTotalBytes)
 	if err != nil {
 		return err

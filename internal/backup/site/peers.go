@@ -85,7 +85,7 @@ func (g *Guard) promotionSeenBy(ctx context.Context, node string) (time.Time, er
 			var nanos uint64
 			err := record.DecodeUints("the time of a promotion", response, &nanos)
 			return time.Unix(0, int64(nanos)), err
-		case err == nil, errs.Has(err, errs.NotFound), errs.Has(err, errs.Unimplemented): // removed, or of an earlier release
+		case err == nil, errs.Has(err, errs.NotFound): // a removed node is not found
 			return time.Time{}, nil
 		case !sleep.On(ctx, g.deps.Clock, callRetry):
 			return time.Time{}, errs.New(errs.Unavailable,

@@ -9,7 +9,6 @@ import (
 
 	"nekoq/internal/backup/backuprepo"
 	"nekoq/internal/backup/logtail"
-	"nekoq/internal/clusterversion"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -31,7 +30,7 @@ const (
 // for the atomic fields.
 type eventLogUploader struct {
 	*term
-	reader   logtail.Reader // nil until the cluster version allows it, and without Node.EventLogs
+	reader   logtail.Reader // nil before start, and without Node.EventLogs
 	maxBytes int
 	more     atomic.Bool // the last segment has left messages
 	closed   bool
@@ -71,10 +70,6 @@ func (e *eventLogUploader) prepare(ctx context.Context, inherited backuprepo.Seg
 func (e *eventLogUploader) start(ctx context.Context, last backuprepo.Segment, position uint64) error {
 	if e.reader != nil || e.closed || e.EventLogs == nil {
 		return nil
-	}
-	version, err := replica.Read(ctx, e.Replica, replica.Stale, (*state.View).ClusterVersion)
-	if err != nil || version < clusterversion.EventLogBackup {
-		return err
 	}
 
 	start, progress, err := e.findStart(ctx, last)

@@ -58,10 +58,8 @@ func describeConnection(node string, c amqp.ConnectionInfo) object {
 }
 
 func addTraffic(connection object, field string, t amqp.Traffic) {
-	if t.Bytes > 0 { // a node of an older release does not measure it
-		connection[field] = t.Bytes
-		connection[field+"_details"] = object{"rate": t.Rate}
-	}
+	connection[field] = t.Bytes
+	connection[field+"_details"] = object{"rate": t.Rate}
 }
 
 func splitAddress(address string) (host string, port int) {

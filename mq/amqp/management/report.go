@@ -80,7 +80,7 @@ type report struct {
 	Channels    int
 	Listed      []amqp.ConnectionInfo
 
-	Detail   detail // as selected; a node of an older release leaves it empty
+	Detail   detail // as selected
 	Detailed []detailedConnection
 	TooMany  bool // Detailed is incomplete
 	details  int  // the channels or consumers in Detailed
@@ -117,12 +117,9 @@ func (n *report) dropDetails() {
 
 // checkDetail fails if the node has responded without all the selected details.
 func (n *report) checkDetail(wanted detail) error {
-	switch {
-	case n.TooMany:
+	if n.TooMany {
 		return errs.New(errs.TooLarge, "node %s lists at most %d %s in %d bytes, and has more; ask for those of one virtual host",
 			n.node, maxListedDetails, wanted, maxReportBytes)
-	case n.Channels > 0 && n.Detail != wanted:
-		return errs.New(errs.Unavailable, "node %s runs a release that cannot list its %s; upgrade it", n.node, wanted)
 	}
 	return nil
 }

@@ -117,15 +117,3 @@ func (p *Plan) postponeQueueLimit(host string, queues int64) {
 	p.LateQueueLimits[host] = *set.MaxQueues
 	set.MaxQueues = &queues
 }
-
-// OmitLimits replaces the limits by warnings, for a cluster that cannot store them yet.
-func (p *Plan) OmitLimits() {
-	clear(p.LateQueueLimits)
-	for name, set := range p.Hosts {
-		if set.MaxConnections != nil || set.MaxQueues != nil {
-			p.Warnings.Addf("skipped the limits of virtual host %.255q; import the file again when all nodes are upgraded", name)
-		}
-		set.MaxConnections = nil
-		set.MaxQueues = nil
-	}
-}

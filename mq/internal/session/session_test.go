@@ -55,7 +55,7 @@ func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *clu
 			require.NoError(t, err)
 		},
 	})
-	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(clusterversion.AMQP))
+	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(clusterversion.Latest))
 	require.NoError(t, err)
 	c.WaitEqual()
 	return c

@@ -17,7 +17,6 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -38,27 +37,10 @@ type Store struct {
 // succeeds and has no effect.
 const DirectReceiptPrefix = "direct-"
 
-// Acknowledge applies the settlements of JetStream clients in order. Until all nodes are upgraded, only the
-// receipt of a message's latest delivery settles it, and the others are returned as stale.
-func (s *Store) Acknowledge(ctx context.Context, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, _ error) {
+// Acknowledge applies the settlements of JetStream clients in order. The receipt of any delivery settles a message.
+func (s *Store) Acknowledge(ctx context.Context, settles []queuetable.Settle) error {
 	_, err := replica.Submit(ctx, s, queuetable.KindAcknowledge, record.Encode(&queuetable.Acknowledge{Settles: settles}))
-	if !errs.Has(err, errs.VersionTooOld) {
-		return nil, err
-	}
-
-	stale = map[queuetable.Receipt]bool{}
-	for i := range settles {
-		settled, _, err := replica.SubmitFor[queuetable.Settled](ctx, s, queuetable.KindSettle, &settles[i])
-		if err != nil {
-			return nil, err
-		}
-		for _, rejected := range settled.Rejected {
-			if rejected.Reason == queuetable.Passed {
-				stale[settles[i].Receipts[rejected.Index]] = true
-			}
-		}
-	}
-	return stale, nil
+	return err
 }
 
 // IsCaughtUp is queuetable.Outlook.IsCaughtUp by this node's state.

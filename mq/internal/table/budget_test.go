@@ -88,7 +88,7 @@ func (b *broker) duty() (command.Kind, record.Fields) {
 	view := b.View()
 	defer view.Release()
 	if due, ok := queuetable.NextDue(view); ok && due <= b.Now {
-		return queuetable.NextDueCommand(view, b.Now)
+		return queuetable.KindCome, &queuetable.FireTimers{Now: b.Now}
 	}
 	if queuetable.HasPendingCleanup(view) {
 		return queuetable.KindTrim, &topology.Named{}
@@ -262,27 +262,6 @@ func TestRowsOfVersion1StayWithinBudgets(t *testing.T) {
 	require.EqualValues(t, 72, count)
 	require.Less(t, written, state.CommandBudget+overshoot)
 	b.deleteAll()
-}
-
-func TestLeaderOfVersion1ProposesNoOversizedExpiry(t *testing.T) {
-	t.Run("group by group", func(t *testing.T) {
-		b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{TTL: 3000}, 10)
-		b.send(queuetable.KindPublish, 8, large, 0)
-		b.Now += 5000
-		require.Less(t, b.drain(), state.MaxAtomicBytes+overshoot)
-		require.Equal(t, 80, b.Rows(queuetable.Dead))
-	})
-
-	t.Run("after the upgrade", func(t *testing.T) {
-		b := newBroker(t, topology.TopicSpec{}, topology.QueueSpec{TTL: 3000}, 1)
-		b.send(queuetable.KindPublish, 72, large, 0)
-		b.Now += 5000
-		require.Zero(t, b.drain())
-
-		b.Upgrade()
-		require.Less(t, b.drain(), large)
-		require.Equal(t, 72, b.Rows(queuetable.Dead))
-	})
 }
 
 func TestEvictionContinuesInTheLeadersLoop(t *testing.T) {

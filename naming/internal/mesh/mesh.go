@@ -245,21 +245,6 @@ func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 	_ = m.withAnyVoter(func(peer string) error { return m.pushTo(ctx, peer, chunk) })
 }
 
-// Broadcast calls a method on all reachable peers, and waits up to ackTimeout for them. It ignores failures, because
-// discovery must work without any peer.
-func (m *Mesh) Broadcast(ctx context.Context, method wire.Method, payload []byte) {
-	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
-	defer cancel()
-
-	var calls sync.WaitGroup
-	for _, peer := range m.opts.Peers.Others() {
-		if m.opts.Peers.Silence(peer) <= digestInterval { // its stream of changes may not have resumed yet
-			calls.Go(func() { _, _ = m.opts.Peers.Call(ctx, peer, method, payload) })
-		}
-	}
-	calls.Wait()
-}
-
 func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {
 	_, err := m.opts.Peers.Call(ctx, peer, methodPush, withSender(m.reg.Node(), chunk))
 	return err

@@ -163,7 +163,7 @@ func readChanges(b []byte) (c changesMessage, err error) {
 
 type digestResponse struct {
 	state    int32
-	restored bool // it follows the digest, where older nodes send nothing
+	restored bool
 	digest   registry.Digest
 }
 
@@ -183,7 +183,7 @@ func readDigest(b []byte) (resp digestResponse, err error) {
 			resp.digest[i] = binary.BigEndian.Uint64(v)
 		}
 	}
-	resp.restored = r.Len() > 0 && r.Bool()
+	resp.restored = r.Bool()
 	r.Rest()
 	return resp, r.Err("the digest from another node")
 }

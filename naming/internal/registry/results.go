@@ -34,7 +34,6 @@ func appendResults(id string, list []Result) []byte {
 		b = record.AppendBytes(b, c.Node)
 	}
 
-	// Older nodes reject this part, so no result is conclusive until all are upgraded.
 	if slices.ContainsFunc(list, func(c Result) bool { return c.LastFailure != 0 }) {
 		for _, c := range list {
 			b = binary.AppendUvarint(b, c.LastFailure)

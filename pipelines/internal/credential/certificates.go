@@ -26,20 +26,6 @@ func IsPublic(field, value string) bool {
 	return slices.Contains(certificateFields, field) && !strings.Contains(value, "PRIVATE KEY")
 }
 
-// NeedsCertificateSupport reports whether a credential is a field of api.DatabaseTLS, or a URL with a client certificate.
-func NeedsCertificateSupport(field, value string) bool {
-	if roleOf(field) != databaseURL {
-		_, field, _ = strings.Cut(field, ".")
-		return isDatabaseTLS(field)
-	}
-
-	_, query, _ := strings.Cut(value, "?")
-	return slices.ContainsFunc(strings.Split(query, "&"), func(option string) bool {
-		name, _, _ := strings.Cut(option, "=")
-		return slices.Contains(clientOptions, name)
-	})
-}
-
 // withoutCertificates leaves out of a credential what need not be redacted. Certificates are public, no connector quotes
 // them, and searching for a CA bundle would cost megabytes for each text.
 func withoutCertificates(field, value string) string {

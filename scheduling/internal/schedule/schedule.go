@@ -140,8 +140,8 @@ func checkBounds(spec *Spec) error {
 	return nil
 }
 
-// WithoutDays rewrites a cron expression such as "@every 7d" in hours, because nodes of older releases
-// could not parse the stored schedule, and would never run its job.
+// WithoutDays rewrites a cron expression such as "@every 7d" in hours. Jobs store that form, so their
+// files would otherwise differ from them.
 func WithoutDays(cron string) string {
 	interval, isInterval := strings.CutPrefix(strings.TrimSpace(cron), "@every ")
 	d, err := operation.ParseDuration(strings.TrimSpace(interval))

@@ -171,10 +171,10 @@ func (p *Provider) BeginDevice(ctx context.Context) (*api.Device, error) {
 
 // PollDevice implements access.IdentityProvider.
 func (p *Provider) PollDevice(ctx context.Context, code string) (access.Person, error) {
-	grant := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "client_id": {p.cfg.ClientID}, "device_code": {code}}
-	if verifier, deviceCode, ok := strings.Cut(code, verifierMark); ok { // not if a node of an older release began the login
-		grant.Set("device_code", deviceCode)
-		grant.Set("code_verifier", verifier)
+	verifier, deviceCode, _ := strings.Cut(code, verifierMark) // the provider rejects a code without its second part
+	grant := url.Values{
+		"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "client_id": {p.cfg.ClientID},
+		"device_code": {deviceCode}, "code_verifier": {verifier},
 	}
 
 	person, err := p.redeem(ctx, grant, "" /* nonce */)

@@ -144,7 +144,7 @@ func (m matcher) matchOnPeers(ctx context.Context, hashes []newHash) (matching [
 	return matching
 }
 
-// matchOn asks one node. One that fails, or runs an older release, confirms nothing.
+// matchOn asks one node. One that fails confirms nothing.
 func (m matcher) matchOn(ctx context.Context, node string, hashes []newHash) []newHash {
 	req, _ := operation.Encode(nil, hashes) // strings and integers always encode
 	resp, err := m.peers.Call(ctx, node, methodMatchHashes, req)

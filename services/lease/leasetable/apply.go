@@ -205,11 +205,8 @@ func (o *Owners) revokeForUser(tx *state.Tx, id uint64, cmd *command.Command) ([
 }
 
 // RevokeIfUnchanged returns a command that revokes a lease only if it is still the grant, with the keys,
-// that v shows. It fails with revision_mismatch otherwise. In an older cluster it has no condition.
+// that v shows. It fails with revision_mismatch otherwise.
 func RevokeIfUnchanged(v *state.View, id uint64) (command.Kind, []byte) {
-	if v.ClusterVersion() < clusterversion.RevokeUnchanged {
-		return KindRevoke, EncodeID(id)
-	}
 	return KindRevokeUnchanged, record.AppendBytes(EncodeID(id), fingerprint(v, id))
 }
 

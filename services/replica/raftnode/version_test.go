@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -22,26 +23,25 @@ const (
 	kindGuard
 )
 
-// grownPayload has got a field with cluster version 3.
+// grownPayload has got a field with the latest cluster version.
 type grownPayload struct{ added string }
 
 func (p *grownPayload) Fields(c *record.Codec) {
-	if c.Since(3, p.added != "") {
+	if c.Since(clusterversion.Latest, p.added != "") {
 		c.String(&p.added)
 	}
 }
 
-func startAtVersion2(t *testing.T) (c *cluster.Cluster, leader, follower *cluster.Member) {
+func startAtTheFloor(t *testing.T) (c *cluster.Cluster, leader, follower *cluster.Member) {
 	c = cluster.New(t, cluster.Options{Nodes: 3, Memory: true, Config: cluster.Calm, Register: func(reg *state.Registry) {
 		accept := func(*state.Tx, *command.Command) ([]byte, error) { return nil, nil }
 		reg.Handle(kindOld, "old", 1, accept)
-		reg.Handle(kindNew, "new", 3, accept)
+		reg.Handle(kindNew, "new", clusterversion.Latest, accept)
 		reg.HandleGuard(kindGuard, "guard", 1, func(*state.Tx, []byte) error { return nil })
 		state.Payload[grownPayload](reg, kindOld)
 	}})
 	leader = c.WaitLeader()
-	_, err := leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(2))
-	require.NoError(t, err)
+	require.NoError(t, leader.Replica.WaitReady(wait.Context(t)))
 	return c, leader, c.Followers()[0]
 }
 
@@ -56,7 +56,7 @@ func carriers(cmd command.Command, key byte) []command.Command {
 
 func TestNewCommandsStayOutOfTheLogUntilTheVersionRises(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		_, leader, follower := startAtVersion2(t)
+		_, leader, follower := startAtTheFloor(t)
 		newField := command.Command{Kind: kindOld, Payload: record.Encode(&grownPayload{added: "x"})}
 		tooNew := append(carriers(command.Command{Kind: kindNew}, 1), carriers(newField, 2)...)
 		requireAll := func(cmds []command.Command, want errs.Code) {
@@ -74,7 +74,7 @@ func TestNewCommandsStayOutOfTheLogUntilTheVersionRises(t *testing.T) {
 		after, _ := leader.Machine.Applied()
 		require.Equal(t, before, after, "a rejected command is in the log")
 
-		requireAll([]command.Command{state.SetClusterVersion(3)}, "")
+		requireAll([]command.Command{state.SetClusterVersion(clusterversion.Latest)}, "")
 		requireAll(tooNew, "")
 	})
 }
@@ -82,7 +82,7 @@ func TestNewCommandsStayOutOfTheLogUntilTheVersionRises(t *testing.T) {
 // A follower of an earlier release forwards commands without checking them.
 func TestLeaderChecksTheVersionOfForwardedCommands(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		_, leader, _ := startAtVersion2(t)
+		_, leader, _ := startAtTheFloor(t)
 		var codes []errs.Code
 		batch := []command.Command{{Kind: kindNew}, {Kind: kindOld}, {Kind: kindGuard + 1}, {Kind: kindOld}}
 		require.NoError(t, leader.Replica.ServeForwarded(wait.Context(t), batch, func(res replica.Result, err error) {
@@ -95,32 +95,14 @@ func TestLeaderChecksTheVersionOfForwardedCommands(t *testing.T) {
 
 func TestLaggingFollowerAcceptsANewCommand(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c, leader, follower := startAtVersion2(t)
+		c, leader, follower := startAtTheFloor(t)
 		c.Slow(follower, 50*time.Millisecond)
-		_, err := leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(3))
+		_, err := leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(clusterversion.Latest))
 		require.NoError(t, err)
 
 		cmd := command.Command{Kind: kindNew}
 		require.Error(t, follower.Machine.CheckVersion(&cmd), "the follower does not lag")
 		_, err = follower.Replica.Propose(wait.Context(t), cmd)
-		require.NoError(t, err)
-	})
-}
-
-func TestLargeCommandsWaitForVersion4(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		_, leader, follower := startAtVersion2(t)
-		large := command.Command{Kind: kindNew, Payload: make([]byte, 18<<20)}
-		_, err := leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(3))
-		require.NoError(t, err)
-		for _, m := range []*cluster.Member{leader, follower} {
-			_, err = m.Replica.Propose(wait.Context(t), large)
-			require.ErrorContains(t, err, "cluster version 4 is required for a write of more than 15 MiB")
-		}
-
-		_, err = leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(4))
-		require.NoError(t, err)
-		_, err = leader.Replica.Propose(wait.Context(t), large)
 		require.NoError(t, err)
 	})
 }

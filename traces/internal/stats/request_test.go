@@ -43,20 +43,6 @@ func TestRolesOfSpans(t *testing.T) {
 	}
 }
 
-func TestCallsAreStoredAsRequestsWhileADowngradeIsPossible(t *testing.T) {
-	f := open(t, t.TempDir(), 0)
-	asCall := func(_ int, span ptrace.Span) { span.SetKind(ptrace.SpanKindClient) }
-	for _, mayDowngrade := range []bool{true, false, false} {
-		f.cfg.MayDowngrade = func() bool { return mayDowngrade }
-		f.add("shop", 1, asCall)
-	}
-
-	totals, err := f.Totals(t.Context(), Query{From: noon.Add(-day), To: noon, Step: Minute}, func(string) bool { return true })
-	require.NoError(t, err)
-	require.EqualValues(t, 1, sum(totals.Requests))
-	require.EqualValues(t, 2, sum(totals.Calls))
-}
-
 func TestCallsAreExportedAsRequestsOnlyWithoutOthers(t *testing.T) {
 	f := open(t, t.TempDir(), 0)
 	asCall := func(_ int, span ptrace.Span) { span.SetKind(ptrace.SpanKindClient) }

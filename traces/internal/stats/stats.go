@@ -41,10 +41,6 @@ type Config struct {
 	Clock         clock.Clock
 	Logger        *slog.Logger
 	RetentionTime func() time.Time // if set, the time by which files are deleted for their age
-
-	// MayDowngrade, if set, reports whether an older release may yet read the files. It would take roleCall for
-	// damage, so calls are stored as requests until then.
-	MayDowngrade func() bool
 }
 
 // Stats is the span metrics of one node.
@@ -129,7 +125,6 @@ func (s *Stats) Collector() prometheus.Collector { return s.exported }
 // which the other nodes need for their spans of those traces.
 func (s *Stats) Add(user string, traces ptrace.Traces) (learnt []TraceWeight) {
 	now := s.cfg.Clock.Now()
-	mayDowngrade := s.cfg.MayDowngrade != nil && s.cfg.MayDowngrade()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -143,9 +138,6 @@ func (s *Stats) Add(user string, traces ptrace.Traces) (learnt []TraceWeight) {
 		for _, scope := range resource.ScopeSpans().All() {
 			for _, span := range scope.Spans().All() {
 				key := series{service, cleanName(span.Name()), roleOf(span)}
-				if key.role == roleCall && mayDowngrade {
-					key.role = roleRequest
-				}
 				at := cell{s.names.admitFor(user, key, now), minuteOf(span, now)}
 
 				weight, isDeclared := declaredWeight(span)

@@ -175,7 +175,7 @@ func (a *App) export(ctx context.Context, request api.ExportRequest) (*api.Expor
 	request.Service = a.name
 	exported, err := r.Export(ctx, &request)
 	switch {
-	case errs.Has(err, errs.ServiceOff), errs.Has(err, errs.Unimplemented), errs.Has(err, errs.VersionTooOld):
+	case errs.Has(err, errs.ServiceOff), errs.Has(err, errs.Unimplemented):
 		r.Logger.Debug("the cluster takes no traces and logs", "reason", err)
 		r.offUntil.Store(new(time.Now().Add(r.recheck)))
 		return nil, errOff

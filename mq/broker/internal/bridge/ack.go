@@ -142,11 +142,11 @@ func (s *settler) settleConsumer(id consumerID, msgs []inbound) {
 	}
 
 	s.held.Flush(c.Number) // they came first
-	stale, err := acknowledge(s.ctx, s.streams, settles)
+	err := acknowledge(s.ctx, s.streams, settles)
 	for i, m := range msgs {
 		switch {
 		case m.Reply == "" || receipts[i] == queuetable.Receipt{}:
-		case err != nil || stale[receipts[i]]:
+		case err != nil:
 			s.out.replyNoResponders(m)
 		default:
 			s.confirmAck(id, m)
@@ -164,20 +164,24 @@ func (s *settler) hold(group uint64, settles []queuetable.Settle, msgs []inbound
 
 	ticket := heldacks.NewTicket()
 	return s.held.Go(group, ticket, func() {
-		_, _ = acknowledge(piggyback.NewContext(s.ctx, ticket), s.streams, settles) // after a failure, the messages time out
+		_ = acknowledge(piggyback.NewContext(s.ctx, ticket), s.streams, settles) // after a failure, the messages time out
 	})
 }
 
 // acknowledge submits settlements, if there are any, and again after a change of the leader.
-func acknowledge(ctx context.Context, store *streams.Store, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, err error) {
+func acknowledge(ctx context.Context, store *streams.Store, settles []queuetable.Settle) error {
 	if len(settles) == 0 {
-		return nil, nil
+		return nil
 	}
-	stale, err = retryOverload(ctx, store.Acknowledge, settles)
+
+	submit := func(ctx context.Context, settles []queuetable.Settle) (struct{}, error) {
+		return struct{}{}, store.Acknowledge(ctx, settles)
+	}
+	_, err := retryOverload(ctx, submit, settles)
 	if errs.Has(err, errs.OutcomeUnknown) { // at worst, a repeated nak causes one more delivery
 		return store.Acknowledge(ctx, settles)
 	}
-	return stale, err
+	return err
 }
 
 func (s *settler) confirmAck(id consumerID, m inbound) {

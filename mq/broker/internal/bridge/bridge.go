@@ -15,7 +15,6 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/embedded"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/heldacks"
@@ -33,17 +32,17 @@ type Bridge struct {
 	streams      *streams.Store
 	onDisconnect func() // called when a connection has closed
 
-	tasks        taskGroup
-	intake       *intake
-	backlogs     *backlogTracker
-	batchers     *batcherGroup
-	acks         *batcher // nil if the broker has no ports
-	heldAcks     heldacks.Set
-	publisher    *publisher
-	settler      *settler
-	pulls        *pullServer
-	calls        *callServer
-	out          *responder
+	tasks     taskGroup
+	intake    *intake
+	backlogs  *backlogTracker
+	batchers  *batcherGroup
+	acks      *batcher // nil if the broker has no ports
+	heldAcks  heldacks.Set
+	publisher *publisher
+	settler   *settler
+	pulls     *pullServer
+	calls     *callServer
+	out       *responder
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
@@ -168,9 +167,6 @@ func (b *Bridge) isConnected() bool {
 func (b *Bridge) IsReady() bool { return b.isConnected() && b.caughtUp.Load() }
 
 // Context returns a context that ends when the bridge has drained.
-func (b *Bridge) Context() context.Context { return b.ctx }
-
-// Context ends when the bridge closes.
 func (b *Bridge) Context() context.Context { return b.ctx }
 
 // AwaitTopic waits until publishes to a new or changed topic are stored in order.

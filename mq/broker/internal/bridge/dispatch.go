@@ -6,7 +6,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/broker/internal/embedded"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 )
@@ -46,7 +45,6 @@ func (b *Bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
 func (b *Bridge) dispatch(topic string, m inbound, wait bool) {
-
 	if b.dropServerResponse(m.Msg) || ((protocol.IsStoredEventCopy(m.Msg) || protocol.IsLoggedMQTTCopy(m.Msg)) && b.deps.Service.IsStored(topic)) {
 		return
 	}

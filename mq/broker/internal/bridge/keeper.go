@@ -13,7 +13,6 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/mq"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/topology"

@@ -21,7 +21,6 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
@@ -242,13 +241,6 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 	}
 	a.admit(client)
 	return nil
-}
-
-// mayPublish checks a subject against the present grant of an admitted client.
-func (a *Control) mayPublish(client *clientState, subject string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.allowAll || (a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.MayPublish(subject)))
 }
 
 // inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if

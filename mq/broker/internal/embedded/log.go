@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"nekoq/internal/natsserver"
-	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/services/errs"
 )
@@ -27,7 +26,7 @@ type Logger struct {
 	Fail    func(error)
 	Started time.Time // zero for a temporary server
 
-	OnError    func()              // nil for a temporary server
+	OnError func() // nil for a temporary server
 
 	hangups streak // routes that the peer closed
 

@@ -6,7 +6,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
-	"nekoq/mq/broker/internal/legacymqtt"
 )
 
 // Origin describes the connection on which a client logs in.
@@ -34,9 +33,9 @@ func (l *Listener) OriginOf(c server.ClientAuthentication) Origin {
 	// The address does not reveal the protocol, because a local client of another port may have the same
 	// one as a connection of the proxy.
 	o := Origin{
-		Addr:        remote.String(),
-		TLS:         c.GetTLSConnectionState(),
-		InProcess:   remote.Network() == "pipe",
+		Addr:      remote.String(),
+		TLS:       c.GetTLSConnectionState(),
+		InProcess: remote.Network() == "pipe",
 	}
 	if natsserver.KindOf(c) != natsserver.WebSocket {
 		return o

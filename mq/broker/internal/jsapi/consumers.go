@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"

@@ -6,19 +6,15 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"nekoq/internal/clusterversion"
-	"nekoq/internal/natsserver"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -88,6 +84,3 @@ func (i *Importer) progress() (mqtttable.Progress, error) {
 
 	return mqtttable.ReadProgress(view)
 }
-
-
-

@@ -7,15 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"nekoq/internal/natsserver"
 	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -35,9 +32,6 @@ const (
 	relayLookupInterval = 30 * time.Second // between checks for a missing consumer
 )
 
-
-
-
 // IsStream reports whether a stream holds state of MQTT.
 func IsStream(info *jetstream.StreamInfo) bool {
 	return IsStreamName(info.Config.Name)
@@ -49,9 +43,6 @@ func IsStreamName(name string) bool { return strings.HasPrefix(name, "$MQTT_") }
 func isConsumerMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
 }
-
-
-
 
 // relay runs the relay while this node is the leader, even if only other nodes have an MQTT port.
 func (i *Importer) relay() {

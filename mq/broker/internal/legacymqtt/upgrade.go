@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/errs"

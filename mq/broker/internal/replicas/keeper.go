@@ -15,7 +15,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/table"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 )
@@ -121,9 +120,6 @@ func (k *Keeper) record(ctx context.Context, e *evidence, streams []stream) (don
 		delete(rows, name)
 	}
 	_, err = replica.Submit(ctx, k.Replica, table.KindRecord, record.Encode(&table.Changes{Rows: rows}))
-	if errs.Has(err, errs.VersionTooOld) {
-		return true, nil // the inventory begins when all nodes are upgraded
-	}
 
 	for name, row := range rows {
 		if err == nil && row != nil && row.Lost != 0 && e.inventory[name].Lost == 0 {

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/broker/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/peer/api"

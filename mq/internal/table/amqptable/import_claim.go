@@ -89,7 +89,7 @@ func ReadUsage(view *state.View) *Usage {
 }
 
 func (u *Usage) isClaimed(c Claim) bool {
-	return u.view.ClusterVersion() >= clusterversion.AMQPManagement && !c.IsOpen(u.view)
+	return !c.IsOpen(u.view)
 }
 
 func (u *Usage) holdsMessages(exchange *topology.Topic) bool {

@@ -3,7 +3,6 @@ package queuetable
 import (
 	"time"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
 )
@@ -60,9 +59,9 @@ func (o *Outlook) Deliverable() (ready bool, recheckIn uint64) {
 }
 
 // IsCaughtUp reports whether no message of the group waits, and the next one could be delivered at once. Its takes and
-// acknowledgements may then wait on the leader for the next publish, which older leaders cannot do.
+// acknowledgements may then wait on the leader for the next publish.
 func (o *Outlook) IsCaughtUp() bool {
-	if !o.IsActive() || o.view.ClusterVersion() < clusterversion.Piggybacking {
+	if !o.IsActive() {
 		return false
 	}
 	if ready, _ := o.hasFreeMessages(); ready {

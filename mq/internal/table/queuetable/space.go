@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"nekoq/internal/bytesize"
-	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
@@ -91,8 +90,8 @@ func addingTo(kind, name string, held uint64) state.SpaceUse {
 }
 
 // classifyTimers rejects the forwarding of dead letters with other messages. The leader then repeats the command without it.
-func classifyTimers(v *state.View, p *FireTimers) state.SpaceUse {
-	if p.HoldsForwards || v.ClusterVersion() < clusterversion.HeldForwards {
+func classifyTimers(_ *state.View, p *FireTimers) state.SpaceUse {
+	if p.HoldsForwards {
 		return state.SpaceUse{Class: state.ClassEssential}
 	}
 	return state.SpaceUse{Class: state.ClassMessages, Refusal: "dead letters are not forwarded"}

@@ -94,14 +94,6 @@ func (b Batch) onlyDeletes() bool {
 	return true
 }
 
-// HasFilters reports whether a content of the op has a flag that older releases cannot read.
-func (o *Op) HasFilters() bool {
-	if o.Content != nil && o.Content.Filters {
-		return true
-	}
-	return slices.ContainsFunc(o.Parts, func(p Part) bool { return p.Content != nil && p.Content.Filters })
-}
-
 // NewDraft returns the content that the op saves as the draft, or nil.
 func (o *Op) NewDraft() *api.Content {
 	if o.Verb == DoDraft {

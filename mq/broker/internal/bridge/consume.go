@@ -205,7 +205,7 @@ func (s *pullServer) requeue(queue string, messages []api.Message) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(s.ctx))
 	defer cancel()
 	defer context.AfterFunc(s.ctx, func() { time.AfterFunc(DrainTimeout, cancel) })()
-	if _, err := acknowledge(ctx, s.streams, []queuetable.Settle{unsent}); err != nil {
+	if err := acknowledge(ctx, s.streams, []queuetable.Settle{unsent}); err != nil {
 		s.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(messages), "error", err)
 	}

@@ -5,7 +5,7 @@ BIN := bin/nekoq
 TEST_TIMEOUT ?= 45m
 SOAK_TIME ?= 10m
 # The binary reads its version from Go's build information, unless VERSION is set.
-LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
+LDFLAGS := $(if $(VERSION),-X nekoq/server.version=$(VERSION))
 
 export GOTOOLCHAIN := $(shell GO='$(GO)' GOTOOLCHAIN='$(GOTOOLCHAIN)' deploy/toolchain.sh)
 

@@ -183,11 +183,6 @@ func (c *Client) withdrawClaim(ctx context.Context, ops *api.Claims, r *api.Rele
 // lock was lost.
 func (l *Lock) FencingToken() Token { return Token{Kind: l.ops.Kind, Name: l.name, Token: l.Token} }
 
-// Proof is the former name of FencingToken.
-//
-// Deprecated: Use FencingToken.
-func (l *Lock) Proof() Token { return l.FencingToken() }
-
 // Done returns a channel that is closed when the session ends, and the lock with it.
 func (l *Lock) Done() <-chan struct{} { return l.session.Done() }
 

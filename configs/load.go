@@ -56,7 +56,6 @@ type Source struct {
 type Loaded struct {
 	Config
 	origins map[string]string
-	ignored map[string]string // origins of retired keys
 }
 
 // Origin returns where a key's value came from: "default", "file:<path>", "env:<name>", "--set", "backup"
@@ -106,7 +105,7 @@ func (p Problems) Unwrap() []error {
 // Load applies all layers and validates the result. Its error is of type [Problems]. Even with an error,
 // it returns a configuration that can be printed.
 func Load(src Source) (*Loaded, error) {
-	l := &loader{out: &Loaded{Config: Default(), origins: make(map[string]string), ignored: make(map[string]string)}}
+	l := &loader{out: &Loaded{Config: Default(), origins: make(map[string]string)}}
 	if src.File != "" {
 		l.loadFile(src.File)
 	}
@@ -198,6 +197,9 @@ func (l *loader) loadEnv(environ []string) {
 	}
 }
 
+// mistakenAuthKey is no setting. It is rejected in every spelling, since whoever sets it expects authentication.
+const mistakenAuthKey = "auth.enabled"
+
 // envKey returns the key that a variable sets, or was probably meant to set.
 func envKey(name string) (key string, ok bool) {
 	rest, hasPrefix := strings.CutPrefix(name, EnvPrefix)
@@ -206,7 +208,7 @@ func envKey(name string) (key string, ok bool) {
 	}
 
 	key = strings.ToLower(strings.ReplaceAll(rest, "__", "."))
-	return key, strings.Contains(key, ".") || isSection(key) || resembles(key, keyAuthEnabled) ||
+	return key, strings.Contains(key, ".") || isSection(key) || resembles(key, mistakenAuthKey) ||
 		slices.ContainsFunc(Keys(), func(known string) bool { return resembles(key, known) })
 }
 
@@ -250,9 +252,7 @@ func (l *loader) setValue(key string, raw any, origin, displayName string) {
 		if m, ok := raw.(map[string]any); ok && len(m) == 0 && isSection(key) {
 			return // an empty section
 		}
-		if !l.handleRetired(key, raw, origin) {
-			l.rejectUnknown(key, origin, displayName)
-		}
+		l.rejectUnknown(key, origin, displayName)
 		return
 	}
 

@@ -78,7 +78,7 @@ for platform in "${@:2}"; do
   echo "Building $platform"
   export GOOS=${platform%/*} GOARCH=${platform#*/}
   files=$work/$GOOS-$GOARCH
-  "$GO" build -trimpath -buildvcs=auto -ldflags "-s -w ${VERSION:+-X nekoq/services/app.Version=$VERSION}" \
+  "$GO" build -trimpath -buildvcs=auto -ldflags "-s -w ${VERSION:+-X nekoq/server.version=$VERSION}" \
     -o "$files/nekoq" ./cmd/nekoq
   version=$(version_of "$files/nekoq")
   deploy/notices.sh >"$files/THIRD_PARTY_NOTICES"

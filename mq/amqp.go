@@ -12,7 +12,6 @@ import (
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -112,12 +111,6 @@ func propertiesJSON(encoded []byte) json.RawMessage {
 
 // MaxPublishBytes returns the limit on the messages that are published atomically.
 func (s *Service) MaxPublishBytes() int { return s.limiter.maxPublishBytes() }
-
-// Pace charges one message to the publish rate limits. Where Publish would reject it, Pace keeps calling
-// wait, and fails only if that does.
-func (s *Service) Pace(size int, wait func(time.Duration) error) error {
-	return s.PaceUser(auth.Anonymous, size, wait)
-}
 
 // PaceUser is Pace for the message of a user, who is not held back by larger ones.
 func (s *Service) PaceUser(user string, size int, wait func(time.Duration) error) error {

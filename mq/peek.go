@@ -55,22 +55,6 @@ func findGroup(view *state.View, queue, group string) (topology.Group, error) {
 	return g, nil
 }
 
-// CountWaiting returns the number of a group's messages that are ready for delivery, from a stale read.
-// It returns 0 if the group does not exist.
-func (s *Service) CountWaiting(queue, group string) uint64 {
-	view, err := s.view(s.stopCtx, true /* stale */)
-	if err != nil {
-		return 0
-	}
-	defer view.Release()
-	g, err := findGroup(view, queue, group)
-	if err != nil {
-		return 0
-	}
-	count := queuetable.ReadCount(view, g.Number)
-	return count.Messages - min(count.Held, count.Messages)
-}
-
 // Peek lists the messages of a group without receiving them: the queued ones in delivery order, and then the
 // delayed ones and the dead letters in publish order.
 func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageList, error) {

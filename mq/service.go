@@ -43,12 +43,8 @@ import (
 	"nekoq/services/watch"
 )
 
-// Watch topics. TopicTopology reports changes of the topology. TopicReady reports that a consumer group,
-// whose number is the event's key, may have deliverable messages.
-const (
-	TopicTopology = topology.TopicTopology
-	TopicReady    = queuetable.TopicReady
-)
+// TopicTopology is the watch topic that reports changes of the topology.
+const TopicTopology = topology.TopicTopology
 
 // Register declares the service's tables and commands.
 func Register(reg *state.Registry) { table.Register(reg) }

@@ -42,11 +42,6 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, e
 	return taken, err
 }
 
-// Pull is Take for the NATS client at an address, which is "" if it is unknown.
-func (s *Service) Pull(ctx context.Context, address string, req *api.TakeRequest) (*api.Taken, error) {
-	return s.PullBytes(ctx, address, 0, req)
-}
-
 // PullBytes is Pull with a limit on the stored size of the messages, or 0. The first message may exceed it.
 func (s *Service) PullBytes(ctx context.Context, address string, maxBytes uint64, req *api.TakeRequest) (*api.Taken, error) {
 	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, origin{protocolNATS, address})
@@ -70,10 +65,10 @@ func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *ap
 
 	if account := memory.FromContext(ctx); account != nil && req.Wait > 0 && c.key.protocol != protocolNATS { // the listener counts pulls
 		user := auth.FromContext(ctx).Name
-		if err := account.Budget.AddWaiterOf(user); err != nil {
+		if err := account.Budget.AddWaiter(user); err != nil {
 			return nil, err
 		}
-		defer account.Budget.RemoveWaiterOf(user)
+		defer account.Budget.RemoveWaiter(user)
 	}
 
 	if req.ReturnOnly {

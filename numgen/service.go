@@ -98,9 +98,6 @@ func New(d Deps, cfg Config) (*Service, error) {
 // SetConfig replaces the settings of a running service. Only fields tagged live may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Config returns the current settings.
-func (s *Service) Config() Config { return *s.cfg.Load() }
-
 // Start begins to watch for changes of generators.
 func (s *Service) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())

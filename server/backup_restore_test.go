@@ -21,6 +21,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
+	"nekoq/internal/backup/recovery"
 	numgen "nekoq/numgen/api"
 	pipelines "nekoq/pipelines/api"
 	scheduling "nekoq/scheduling/api"
@@ -91,14 +92,14 @@ func takeBackup(t *testing.T, c *client.Client) []byte {
 func verifyBackup(t *testing.T, file []byte) (*api.Checked, error) {
 	t.Helper()
 	scratch := t.TempDir()
-	checked, err := server.VerifyBackup(t.Context(), bytes.NewReader(file), scratch, io.Discard, nil)
+	checked, err := server.Recovery(io.Discard, nil, nil).Verify(t.Context(), bytes.NewReader(file), scratch)
 	require.Empty(t, fileNames(t, scratch))
 	return checked, err
 }
 
 func restoreBackup(t *testing.T, file []byte, dir string) (*api.Restored, error) {
 	t.Helper()
-	return server.RestoreBackup(t.Context(), bytes.NewReader(file), dir, io.Discard, nil)
+	return server.Recovery(io.Discard, nil, nil).RestoreFile(t.Context(), bytes.NewReader(file), dir, recovery.Options{Hold: true})
 }
 
 func fileNames(t *testing.T, dir string) (all []string) {
@@ -519,7 +520,7 @@ func TestBackupWaitsForJetStreamOrSaysWhy(t *testing.T) {
 		partial, err := sw.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
 		require.NoError(t, err)
 		defer partial.Close()
-		checked, err := server.VerifyBackup(t.Context(), partial, t.TempDir(), io.Discard, nil)
+		checked, err := server.Recovery(io.Discard, nil, nil).Verify(t.Context(), partial, t.TempDir())
 		require.NoError(t, err)
 		require.Equal(t, []string{"orders"}, checked.Manifest.LeftOut)
 	})

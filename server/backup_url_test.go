@@ -332,7 +332,8 @@ func TestARestoreOwnsItsDirectoryAndCanBeRepeated(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		file, dir := takeBackup(t, nodes.Local(t).Client()), t.TempDir()
 		var second error
-		_, err := server.RestoreBackup(t.Context(), bytes.NewReader(file), dir, io.Discard, func(int64, int64) { _, second = restoreBackup(t, file, dir) })
+		tool := server.Recovery(io.Discard, func(int64, int64) { _, second = restoreBackup(t, file, dir) }, nil)
+		_, err := tool.RestoreFile(t.Context(), bytes.NewReader(file), dir, recovery.Options{Hold: true})
 		require.NoError(t, err)
 		require.ErrorContains(t, second, "another process is already working")
 

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
+	"nekoq/internal/backup/recovery"
 	"nekoq/server"
 	"nekoq/services/access/credentials"
 	"nekoq/services/peer/api"
@@ -162,7 +163,7 @@ func checkMaintenance(t *testing.T, rests, other *member) {
 
 func checkNewClusters(t *testing.T, file, oldID string) {
 	first := newMember(t, "m1", nil)
-	_, err := server.RestoreBackup(t.Context(), bytes.NewReader([]byte(file)), first.Config.Node.DataDir, io.Discard, nil)
+	_, err := server.Recovery(io.Discard, nil, nil).RestoreFile(t.Context(), bytes.NewReader([]byte(file)), first.Config.Node.DataDir, recovery.Options{Hold: true})
 	require.NoError(t, err)
 	first.Start().WaitReady()
 	require.Equal(t, "2", first.read("a"))
@@ -279,7 +280,7 @@ func TestRestoredAndRecoveredClustersAreSecure(t *testing.T) {
 		for range 2 {
 			m = newMember(t, "m1", nil)
 			dir = m.Config.Node.DataDir
-			_, err := server.RestoreBackup(t.Context(), file, dir, io.Discard, nil)
+			_, err := server.Recovery(io.Discard, nil, nil).RestoreFile(t.Context(), file, dir, recovery.Options{Hold: true})
 			require.NoError(t, err)
 			f := trust.Founder{DataDir: dir, NodeID: "m1", Address: m.Config.Cluster.Peer.Listen, Now: time.Now()}
 			token, f.RootToken, f.RootHash = credentials.NewToken()

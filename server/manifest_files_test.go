@@ -45,7 +45,7 @@ func secretVariable(name string) string {
 }
 
 func readWithSecrets(t *testing.T, text string) *manifestfile.Files {
-	files, err := manifestfile.ReadWith([]string{"-"}, strings.NewReader(text), secretVariable)
+	files, err := manifestfile.Read([]string{"-"}, strings.NewReader(text), secretVariable)
 	require.NoError(t, err)
 	return files
 }

@@ -36,7 +36,7 @@ func TestNoFieldTakesAVariableAsItsSecret(t *testing.T) {
 			}
 
 			// Unlike a literal, a reference declares any header secret. A CI system that lacks a variable passes such a text.
-			files, err := manifestfile.ReadWith([]string{"-"}, strings.NewReader(text[:at[2]]+"UNSET"+text[at[3]:]), func(name string) string {
+			files, err := manifestfile.Read([]string{"-"}, strings.NewReader(text[:at[2]]+"UNSET"+text[at[3]:]), func(name string) string {
 				if name == "UNSET" {
 					return variable
 				}
@@ -166,7 +166,7 @@ pipelines: [{name: p, labels: {runtime: none}, source: {queue: work}, sink: {htt
 			m := newManifests(t)
 			applyReferences := func() *api.AppliedManifest {
 				referring := strings.NewReader(strings.ReplaceAll(text, "URL", "{env: HOOK}"))
-				files, err := manifestfile.ReadWith([]string{"-"}, referring, func(string) string { return url })
+				files, err := manifestfile.Read([]string{"-"}, referring, func(string) string { return url })
 				require.NoError(t, err)
 				applied, err := files.Apply(t.Context(), m.Client, applyOptions{})
 				require.NoError(t, err)

@@ -580,7 +580,7 @@ func TestManifestUploadsPackagesAndSetsUpEventLogs(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
 	}
-	files, err := manifestfile.Read([]string{dir}, nil)
+	files, err := manifestfile.Read([]string{dir}, nil, os.Getenv)
 	require.NoError(t, err)
 	assert.Equal(t, filepath.Base(dir), files.Set)
 

@@ -17,8 +17,6 @@ import (
 	"nekoq/server/internal/offline"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/alerts"
-	"nekoq/services/backup"
-	"nekoq/services/backup/api"
 	"nekoq/services/owner"
 	"nekoq/services/state"
 )
@@ -63,21 +61,8 @@ func stoppedNode(cfg configs.Config, log io.Writer) (*offline.Node, error) {
 	return offline.NewNode(cfg, func() *state.Registry { return newRegistry(services) }, errorLogger(log))
 }
 
-// VerifyBackup checks every byte of a backup, and opens its state in a directory below scratch. It logs errors to
-// log, and passes its progress to report, which may be nil.
-func VerifyBackup(ctx context.Context, in io.Reader, scratch string, log io.Writer, report func(done, total int64)) (*api.Checked, error) {
-	return backupFiles(log, report).Verify(ctx, in, scratch)
-}
-
-// RestoreBackup restores a backup into an empty data directory. The copy is held until the cluster is resumed.
-// log and report are as for VerifyBackup.
-func RestoreBackup(
-	ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64),
-) (*api.Restored, error) {
-	return backupFiles(log, report).Restore(ctx, in, dataDir)
-}
-
-// Recovery returns the machinery of the commands that work on backups. log and report are as for VerifyBackup.
+// Recovery returns the machinery of the commands that work on backups. It logs errors to log, and passes its
+// progress to report, which may be nil.
 func Recovery(log io.Writer, report func(done, total int64), warnf func(format string, args ...any)) *recovery.Tool {
 	return &recovery.Tool{
 		Files:          *backupFiles(log, report),
@@ -105,7 +90,7 @@ func ownedWork(view *state.View) (all []owner.Work, err error) {
 // A restore skips the sequences of streams only if their folder has this method.
 var _ recovery.ResumingFolder = (*broker.Folder)(nil)
 
-func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
+func backupFiles(log io.Writer, report func(done, total int64)) *recovery.Files {
 	if report == nil {
 		report = func(int64, int64) {}
 	}
@@ -118,10 +103,10 @@ func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {
 	})
 	reg.OnRestored(hosts.KeepKeysWithdrawn)
 
-	return &backup.Files{
+	return &recovery.Files{
 		Registry: reg, Report: report, RestorePackage: hosts.RestorePackage,
 		ServiceOf: func(table string) string { return owners[table] },
-		OpenStreams: func(dataDir string) (backup.StreamFolder, error) {
+		OpenStreams: func(dataDir string) (recovery.StreamFolder, error) {
 			f, err := broker.OpenFolder(dataDir, errorLogger(log))
 			if err != nil {
 				return nil, err

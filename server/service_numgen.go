@@ -24,7 +24,7 @@ var numgenService = service{
 		// Stop runs in the drain, because it needs the replica to return leases and unused IDs.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Numgen) }, operations: s.Operations(),
-			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.ReloadableForms(s.MaxBatch),
+			watchSubjects: s.Subjects(), attentionRules: s.Rules(), searchFinders: s.Finders(), forms: rest.Forms(s.MaxBatch),
 			stepForms: rest.StepForms(), peerCalls: s.ServePeers, drain: s.Stop,
 		}, s.Start(ctx)
 	},

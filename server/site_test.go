@@ -267,7 +267,7 @@ func TestSiteHandedOverClosesStreamsButBacksThemUp(t *testing.T) {
 	_, err = connect()
 	require.Error(t, err)
 	require.NotErrorIs(t, err, nats.ErrAuthorization, "clients would stop reconnecting")
-	checked, err := server.VerifyBackup(ctx, strings.NewReader(expectStatus(t, a, 200, "GET /v1/system/backup")), t.TempDir(), testLog{t}, nil)
+	checked, err := server.Recovery(testLog{t}, nil, nil).Verify(ctx, strings.NewReader(expectStatus(t, a, 200, "GET /v1/system/backup")), t.TempDir())
 	require.NoError(t, err)
 	require.Len(t, checked.Streams, 1)
 

@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"runtime/debug"
 	"strings"
-	_ "unsafe" // for go:linkname
 )
 
 // Release is the version number of this source. The SDKs and the Helm chart repeat it, and a release is tagged with it.
@@ -13,14 +12,10 @@ const Release = "0.7.0"
 // unknownVersion shows that the linker has set no version.
 const unknownVersion = "dev"
 
-// version keeps the linker symbol that it had in nekoq/services/app. Build scripts set it by that name, also
-// in programs that no longer link that package, and programs assign to app.Version.
-//
-//go:linkname version nekoq/services/app.Version
 var version = unknownVersion
 
 // Version returns the version of NekoQ. It is Release, followed by the commit if that is known. A git tag takes
-// precedence, and so does the linker flag -X nekoq/services/app.Version=VERSION.
+// precedence, and so does the linker flag -X nekoq/server.version=VERSION.
 func Version() string { return version }
 
 func init() {

@@ -38,10 +38,6 @@ type Options struct {
 	// EjectFor is how long an ejected instance receives no requests. The time doubles with each
 	// consecutive ejection, up to 16 times EjectFor. Default 10 s.
 	EjectFor time.Duration
-	// RestFor is used if EjectFor is zero.
-	//
-	// Deprecated: Use EjectFor.
-	RestFor time.Duration
 }
 
 // Group balances requests over the instances of one service. For each request it draws two instances at
@@ -77,7 +73,7 @@ type Target struct {
 // NewGroup returns an empty group. Call Update to set its instances.
 func NewGroup(o Options) *Group {
 	o.Failures = cmp.Or(o.Failures, 3)
-	o.EjectFor = cmp.Or(o.EjectFor, o.RestFor, 10*time.Second)
+	o.EjectFor = cmp.Or(o.EjectFor, 10*time.Second)
 	g := &Group{opts: o}
 	g.cur.Store(&tiers{})
 	return g

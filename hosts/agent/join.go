@@ -82,7 +82,7 @@ func Join(ctx context.Context, o JoinOptions) (name string, err error) {
 		Hardware:    hardware,
 		Facts:       machine.Facts(cmp.Or(rules.Address, id.Address), o.Version),
 	}
-	if id.Credentials, err = enrol.JoinWithSecret(ctx, o.Token, secret, request); err != nil {
+	if id.Credentials, err = enrol.Join(ctx, o.Token, secret, request); err != nil {
 		return "", err
 	}
 	if err := createJournal(filepath.Join(o.Dir, journalDir)); err != nil {

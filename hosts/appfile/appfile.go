@@ -31,28 +31,20 @@ type File struct {
 	lines bind.Lines
 }
 
-// Parse reads one app from YAML, JSON or TOML. name is the name of the file in errors.
-func Parse(name string, b []byte) (*File, error) { return ParseWith(name, b, nil) }
-
-// ParseWith is Parse with a filter for the values.
-func ParseWith(name string, b []byte, filter bind.Filter) (*File, error) {
+// Parse reads one app from YAML, JSON or TOML. name is the name of the file in errors. filter may be nil.
+func Parse(name string, b []byte, filter bind.Filter) (*File, error) {
 	doc, err := document(name, b)
 	if err != nil {
 		return nil, err
 	}
-	return ParseDocumentWith(name, doc, filter)
+	return ParseDocument(name, doc, filter)
 }
 
 // Lines returns the lines of the app's fields.
 func (f *File) Lines() bind.Lines { return f.lines }
 
 // ParseDocument is Parse for the map with an app's fields.
-func ParseDocument(name string, doc *format.Node) (*File, error) {
-	return ParseDocumentWith(name, doc, nil)
-}
-
-// ParseDocumentWith is ParseDocument with a filter for the values.
-func ParseDocumentWith(name string, doc *format.Node, filter bind.Filter) (*File, error) {
+func ParseDocument(name string, doc *format.Node, filter bind.Filter) (*File, error) {
 	if bind.Lookup(doc, "apiVersion") != nil {
 		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/build/apps.md for the fields of an app")
 	}
@@ -60,7 +52,6 @@ func ParseDocumentWith(name string, doc *format.Node, filter bind.Filter) (*File
 	var r struct {
 		api.AppRef
 		api.AppSpec
-		New bool `json:"new"` // has no effect, but released files may have it
 	}
 	doc = normalize(doc)
 	lines, err := bind.Options{Scalar: bind.PositiveDuration, Filter: filter}.Decode(name, doc, &r)

@@ -41,7 +41,7 @@ update: {canary: 1, promote: auto, batch: 25%, healthy_for: 10s, deadline: 5m}
 
 func parse(t *testing.T, text string) *appfile.File {
 	t.Helper()
-	f, err := appfile.Parse("shop.yaml", []byte(text))
+	f, err := appfile.Parse("shop.yaml", []byte(text), nil)
 	require.NoError(t, err)
 	return f
 }
@@ -105,7 +105,7 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		"name: a\nupdate: {healthy_for: 0s}":              `shop.yaml: line 2: update.healthy_for: "0s" is not valid`,
 		strings.Repeat("#", appfile.MaxBytes+1):           "the maximum of an app file",
 	} {
-		_, err := appfile.Parse("shop.yaml", []byte(text))
+		_, err := appfile.Parse("shop.yaml", []byte(text), nil)
 		assert.ErrorContains(t, err, want)
 		assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err), want)
 	}
@@ -125,7 +125,7 @@ func TestNoEmptyFieldIsIgnored(t *testing.T) {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			nested := text + "\n" + indent + name + ": "
 			for _, empty := range []string{"", "null", "~"} {
-				_, err := appfile.Parse("shop.yaml", []byte(nested+empty))
+				_, err := appfile.Parse("shop.yaml", []byte(nested+empty), nil)
 				if strings.Contains(" env files uses handles restart on_change stop update check ", " "+name+" ") {
 					assert.NotContains(t, fmt.Sprint(err), ": empty")
 				} else {
@@ -137,7 +137,7 @@ func TestNoEmptyFieldIsIgnored(t *testing.T) {
 	}
 	visit(reflect.TypeFor[api.AppSpec](), "", "name: a", "")
 
-	_, err := appfile.Parse("shop.json", []byte(`{"name": "a", "service": {"check": {"http": ""}}}`))
+	_, err := appfile.Parse("shop.json", []byte(`{"name": "a", "service": {"check": {"http": ""}}}`), nil)
 	assert.ErrorContains(t, err, "service.check.http: empty")
 
 	f := parse(t, "name: a\ncommand: [/bin/a]\nservice: {}\nuses: []\nx-note:")

@@ -27,22 +27,16 @@ const requestTimeout = 15 * time.Second
 // NewSecret returns a random secret for a host key.
 func NewSecret() string { return rand.Text() }
 
-// Join enrols req.Host with a new secret. It fills in req.Token and req.KeyHash, and repeats a
-// request whose response was lost.
-func Join(ctx context.Context, token string, req api.EnrolRequest) (Credentials, error) {
-	return JoinWithSecret(ctx, token, NewSecret(), req)
-}
-
-// JoinWithSecret is Join for a caller that has stored the secret beforehand. It is idempotent, so the
-// caller can repeat it after a crash or a timeout, even if that attempt spent the token.
-func JoinWithSecret(ctx context.Context, token, secret string, req api.EnrolRequest) (Credentials, error) {
+// Join enrols req.Host with a secret that the caller has stored, and fills in req.Token and req.KeyHash. It is
+// idempotent, so the caller can repeat it after a crash or a timeout, even if that attempt spent the token.
+func Join(ctx context.Context, token, secret string, req api.EnrolRequest) (Credentials, error) {
 	return JoinThrough(ctx, nil, token, secret, req)
 }
 
 // Dialer opens a connection to an address of the cluster. nil is plain TCP.
 type Dialer = func(ctx context.Context, address string) (net.Conn, error)
 
-// JoinThrough is JoinWithSecret for a caller that restricts where it connects.
+// JoinThrough is Join for a caller that restricts where it connects.
 func JoinThrough(ctx context.Context, dial Dialer, token, secret string, req api.EnrolRequest) (Credentials, error) {
 	parsed, err := pki.ParseHostToken(token)
 	if err != nil {

@@ -82,7 +82,7 @@ func (f *Files) addField(file string, field format.Field) error {
 }
 
 func (f *Files) addJobs(file string, doc *format.Node) error {
-	jobs, err := jobfile.ParseDocumentWith(file, doc, f.values.Filter)
+	jobs, err := jobfile.ParseDocument(file, doc, f.values.Filter)
 	for i := 0; i < len(jobs) && err == nil; i++ {
 		err = f.add("jobs", &jobs[i].NamedSpec, place{file, jobs[i].Lines()})
 	}
@@ -94,13 +94,13 @@ func (f *Files) addItem(file, list string, n *format.Node) error {
 	case "jobs":
 		return f.addJobs(file, &format.Node{Kind: format.List, Items: []*format.Node{n}})
 	case "pipelines":
-		p, lines, err := pipelinefile.ParseDocumentWith(file, n, f.values.Filter)
+		p, lines, err := pipelinefile.ParseDocument(file, n, f.values.Filter)
 		if err != nil {
 			return err
 		}
 		return f.add(list, &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, place{file, lines})
 	case "apps":
-		app, err := appfile.ParseDocumentWith(file, n, f.values.Filter)
+		app, err := appfile.ParseDocument(file, n, f.values.Filter)
 		if err != nil {
 			return err
 		}

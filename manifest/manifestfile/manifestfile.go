@@ -44,11 +44,8 @@ type place struct {
 // Read reads files, directories and, for "-", stdin. Unless a file names the set, a single path does.
 //
 // It resolves the secrets that are written as {env: NAME} or {file: PATH}, so the files can read every variable
-// and file that the process can. For a text that must not, use Parse on the zero value.
-func Read(paths []string, stdin io.Reader) (*Files, error) { return ReadWith(paths, stdin, os.Getenv) }
-
-// ReadWith is Read with another source of environment variables.
-func ReadWith(paths []string, stdin io.Reader, getenv func(name string) string) (*Files, error) {
+// of getenv and every file that the process can. For a text that must not, use Parse on the zero value.
+func Read(paths []string, stdin io.Reader, getenv func(name string) string) (*Files, error) {
 	f := &Files{}
 	f.values.Getenv = getenv
 	seen := map[string]bool{}

@@ -20,7 +20,7 @@ func readIn(t *testing.T, name, text string, others map[string]string) (*Files, 
 	for name, content := range others {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 	}
-	return ReadWith([]string{filepath.Join(dir, name)}, nil, func(name string) string { return variables[name] })
+	return Read([]string{filepath.Join(dir, name)}, nil, func(name string) string { return variables[name] })
 }
 
 func TestReferencesInEveryFormat(t *testing.T) {

@@ -482,7 +482,7 @@ func TestAdviceForAShovelWorksAsWritten(t *testing.T) {
 
 		call(s.broker, &api.SetVirtualHost, &api.SetVirtualHostRequest{VirtualHost: "mail"})
 		file := strings.NewReplacer("amq.vhost/HOST/FROM", "in", "HOST/TO", "mail/tasks").Replace(advice[1])
-		parsed, err := pipelinefile.Parse("shovel.yaml", []byte(file))
+		parsed, err := pipelinefile.Parse("shovel.yaml", []byte(file), nil)
 		require.NoError(t, err)
 		call(s.broker, &pipelinesapi.Apply, &pipelinesapi.ApplyRequest{Ref: pipelinesapi.Ref{Name: parsed[0].Name}, Spec: parsed[0].Spec})
 

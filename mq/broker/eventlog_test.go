@@ -223,7 +223,7 @@ func TestEventLogsOnExternalCluster(t *testing.T) {
 	backup, err := near.client.TakeBackup(t.Context(), client.BackupRequest{})
 	require.NoError(t, err)
 	defer backup.Close()
-	checked, err := server.VerifyBackup(t.Context(), backup, t.TempDir(), io.Discard, nil)
+	checked, err := server.Recovery(io.Discard, nil, nil).Verify(t.Context(), backup, t.TempDir())
 	require.NoError(t, err)
 	messages := map[string]uint64{}
 	for _, s := range checked.Streams {

@@ -226,9 +226,9 @@ func TestWaitingRequestsCountTowardsRequestMemory(t *testing.T) {
 	}
 	require.NoError(t, take(), "another user is still served")
 
-	require.NoError(t, budget.AddWaiterOf("third"))
+	require.NoError(t, budget.AddWaiter("third"))
 	err := take()
-	budget.RemoveWaiterOf("third")
+	budget.RemoveWaiter("third")
 	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
 	require.ErrorContains(t, err, "user (NATS) has 2 of 2")
 

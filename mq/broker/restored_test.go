@@ -12,6 +12,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
+	"nekoq/internal/backup/recovery"
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/server"
@@ -42,7 +43,7 @@ func TestARestoredLogSkipsItsLostPositions(t *testing.T) {
 	require.NoError(t, err)
 	defer backup.Close()
 	dir := t.TempDir()
-	_, err = server.RestoreBackup(t.Context(), backup, dir, io.Discard, nil)
+	_, err = server.Recovery(io.Discard, nil, nil).RestoreFile(t.Context(), backup, dir, recovery.Options{Hold: true})
 	require.NoError(t, err)
 
 	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir = dir })

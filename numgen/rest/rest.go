@@ -33,13 +33,8 @@ type issueForm struct {
 
 type issueFunc = func(ctx context.Context, r *api.IDsRequest) (*api.IDs, error)
 
-// Forms returns numgen's custom HTTP formats. maxBatch is the maximum number of IDs in one request.
-func Forms(maxBatch int) []httpapi.Form {
-	return ReloadableForms(func() int { return maxBatch })
-}
-
-// ReloadableForms is Forms for a limit that can change. It calls maxBatch for each request.
-func ReloadableForms(maxBatch func() int) []httpapi.Form {
+// Forms returns the routes with a format of their own. It calls maxBatch, a limit that can change, for each request.
+func Forms(maxBatch func() int) []httpapi.Form {
 	f := &issueForm{maxBatch: maxBatch}
 	return []httpapi.Form{httpapi.FormOf(&api.Issue, f.document, httpapi.OrFail(f.serve), httpapi.NoHead())}
 }

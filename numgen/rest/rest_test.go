@@ -28,7 +28,7 @@ func serve(t testing.TB, cfg numgen.Config) http.Handler {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Serve(svc.Operations(), rest.Forms(cfg.MaxBatch)...)
+	s.Serve(svc.Operations(), rest.Forms(svc.MaxBatch)...)
 	return s.Handler()
 }
 
@@ -295,7 +295,7 @@ func TestRaisedBatchLimitAppliesAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Serve(svc.Operations(), rest.ReloadableForms(svc.MaxBatch)...)
+	s.Serve(svc.Operations(), rest.Forms(svc.MaxBatch)...)
 	h := s.Handler()
 
 	cfg.MaxBatch = 2

@@ -45,12 +45,9 @@ type Definition struct {
 	lines bind.Lines
 }
 
-// Parse reads and validates the pipelines of a YAML or JSON file. file is its name in errors.
-func Parse(file string, b []byte) ([]Definition, error) { return ParseWith(file, b, nil) }
-
-// ParseWith is Parse with a filter for the values.
-func ParseWith(file string, b []byte, filter bind.Filter) ([]Definition, error) {
-	defs, err := ParseStepsWith(file, b, filter)
+// Parse reads and validates the pipelines of a YAML or JSON file. file is its name in errors. filter may be nil.
+func Parse(file string, b []byte, filter bind.Filter) ([]Definition, error) {
+	defs, err := ParseSteps(file, b, filter)
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +67,8 @@ func ParseWith(file string, b []byte, filter bind.Filter) ([]Definition, error) 
 	return defs, CheckUnique(defs)
 }
 
-// ParseSteps is Parse for running steps alone: it does not require a name, a source or a sink.
-func ParseSteps(file string, b []byte) ([]Definition, error) { return ParseStepsWith(file, b, nil) }
-
-// ParseStepsWith is ParseSteps with a filter for the values.
-func ParseStepsWith(file string, b []byte, filter bind.Filter) ([]Definition, error) {
+// ParseSteps is Parse for a trial of the steps: it does not require a name, a source or a sink.
+func ParseSteps(file string, b []byte, filter bind.Filter) ([]Definition, error) {
 	typ := confapi.YAML
 	if format.TypeOf(file) == confapi.JSON {
 		typ = confapi.JSON
@@ -151,12 +145,7 @@ func (d *Definition) decode(file string, doc *format.Node, filter bind.Filter) (
 }
 
 // ParseDocument reads the map with a pipeline's fields. Like Decode, it leaves the validation to the server.
-func ParseDocument(file string, doc *format.Node) (Pipeline, bind.Lines, error) {
-	return ParseDocumentWith(file, doc, nil)
-}
-
-// ParseDocumentWith is ParseDocument with a filter for the values.
-func ParseDocumentWith(file string, doc *format.Node, filter bind.Filter) (Pipeline, bind.Lines, error) {
+func ParseDocument(file string, doc *format.Node, filter bind.Filter) (Pipeline, bind.Lines, error) {
 	var d Definition
 	doc, err := prepare(file, doc, new(maxExpandedBytes))
 	if err == nil {

@@ -40,7 +40,7 @@ const minimal = "name: a\nsource: {queue: in}\nsink: {topic: out}\n"
 
 func parseOne(t *testing.T, file, text string) *pipelinefile.Definition {
 	t.Helper()
-	defs, err := pipelinefile.Parse(file, []byte(text))
+	defs, err := pipelinefile.Parse(file, []byte(text), nil)
 	require.NoError(t, err)
 	require.Len(t, defs, 1)
 	return &defs[0]
@@ -89,7 +89,7 @@ sink:
 ---
 name: b
 source: {plugin: {name: p, config: {url: 1}, secrets: {password: pw}}}
-sink: {topic: out}`))
+sink: {topic: out}`), nil)
 	require.NoError(t, err)
 	require.Len(t, defs, 2)
 
@@ -135,14 +135,14 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		{aliases + minimal, "with its aliases expanded the file is larger than the limit of 4194304 bytes"},
 		{minimal + strings.Repeat("#", pipelinefile.MaxBytes), "the maximum of a pipeline file is 1048576"},
 	} {
-		_, err := pipelinefile.Parse("a.yaml", []byte(c.text))
+		_, err := pipelinefile.Parse("a.yaml", []byte(c.text), nil)
 		assert.ErrorContains(t, err, c.want, "%.200s", c.text)
 		assert.Equal(t, errs.InvalidArgument, errs.CodeOf(err), c.want)
 	}
 }
 
 func TestParseStepsNeedsOnlySteps(t *testing.T) {
-	defs, err := pipelinefile.ParseSteps("a.yaml", []byte("steps: [{jq: .data}]"))
+	defs, err := pipelinefile.ParseSteps("a.yaml", []byte("steps: [{jq: .data}]"), nil)
 	require.NoError(t, err)
 	assert.Equal(t, ".data", defs[0].Steps[0].JQ)
 }

@@ -25,11 +25,8 @@ type Input struct {
 }
 
 // Read reads jobs from files, directories and, for "-", stdin. It fails if any path cannot be read or
-// contains no job, or if a job is defined twice.
-func Read(paths []string, stdin io.Reader) (*Input, error) { return ReadWith(paths, stdin, nil) }
-
-// ReadWith is Read with a filter for the values.
-func ReadWith(paths []string, stdin io.Reader, filter bind.Filter) (*Input, error) {
+// contains no job, or if a job is defined twice. filter may be nil.
+func Read(paths []string, stdin io.Reader, filter bind.Filter) (*Input, error) {
 	in := &Input{filter: filter, visited: map[string]bool{}}
 	for _, path := range paths {
 		var err error
@@ -57,7 +54,7 @@ func (in *Input) readStdin(stdin io.Reader) error {
 	if err != nil {
 		return readError(name, err)
 	}
-	jobs, err := parse(name, b, in.filter)
+	jobs, err := Parse(name, b, in.filter)
 	in.Jobs = append(in.Jobs, jobs...)
 	return err
 }
@@ -78,7 +75,7 @@ func (in *Input) readFile(path string, skipUnrelated bool) (hasJobs bool, err er
 		return false, readError(path, err)
 	}
 
-	jobs, err := parse(path, b, in.filter)
+	jobs, err := Parse(path, b, in.filter)
 	if err != nil && skipUnrelated && len(b) > 0 && !bytes.Contains(b, []byte("target")) {
 		return false, nil
 	}

@@ -32,9 +32,7 @@ func (j *Job) Lines() bind.Lines { return j.lines }
 
 // Parse parses b, the contents of the named file. Each document is a job, a list of jobs, or a map with a
 // list named "jobs".
-func Parse(file string, b []byte) (jobs []Job, err error) { return parse(file, b, nil) }
-
-func parse(file string, b []byte, filter bind.Filter) (jobs []Job, err error) {
+func Parse(file string, b []byte, filter bind.Filter) (jobs []Job, err error) {
 	var docs []*format.Node
 	if b, err = format.FileText(b); err == nil {
 		docs, err = format.Documents(format.TypeOf(file), b)
@@ -44,7 +42,7 @@ func parse(file string, b []byte, filter bind.Filter) (jobs []Job, err error) {
 	}
 
 	for _, doc := range docs {
-		more, err := ParseDocumentWith(file, doc, filter)
+		more, err := ParseDocument(file, doc, filter)
 		if err != nil {
 			return nil, err
 		}
@@ -58,12 +56,7 @@ func parse(file string, b []byte, filter bind.Filter) (jobs []Job, err error) {
 
 // ParseDocument returns the jobs of one document. The top-level fields other than "jobs" either define a
 // job themselves or set the default area of the list.
-func ParseDocument(file string, doc *format.Node) ([]Job, error) {
-	return ParseDocumentWith(file, doc, nil)
-}
-
-// ParseDocumentWith is ParseDocument with a filter for the values.
-func ParseDocumentWith(file string, doc *format.Node, filter bind.Filter) ([]Job, error) {
+func ParseDocument(file string, doc *format.Node, filter bind.Filter) ([]Job, error) {
 	switch {
 	case doc.Kind == format.Null:
 		return nil, nil

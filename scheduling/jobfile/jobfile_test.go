@@ -33,7 +33,7 @@ func TestParseReturnsTheDefinedJobs(t *testing.T) {
 		{"-", "jobs: [{name: a}, {name: b, area: eu}]\narea: shop", `{"name":"a","area":"shop"},{"name":"b","area":"eu"}`},
 		{"-", "base: &b {keep_runs: 5, on_lost: fail}\njobs: [{keep_runs: 7, <<: *b, name: a}]", `{"name":"a","keep_runs":7,"on_lost":"fail"}`},
 	} {
-		jobs, err := jobfile.Parse(c.file, []byte(c.text))
+		jobs, err := jobfile.Parse(c.file, []byte(c.text), nil)
 		require.NoError(t, err, c.text)
 		var want []api.NamedSpec
 		require.NoError(t, json.Unmarshal([]byte("["+c.want+"]"), &want))
@@ -51,7 +51,7 @@ func TestTimesAreInTheZoneOfTheJob(t *testing.T) {
 		"2026-12-1 8:00:00 -5":      "2026-12-01T08:00:00-05:00",
 		"2026-12-01T18:00:00+05:30": "2026-12-01T18:00:00+05:30",
 	} {
-		jobs, err := jobfile.Parse("-", []byte("name: a\nschedule:\n  at: "+text+"\n  zone: Europe/Berlin"))
+		jobs, err := jobfile.Parse("-", []byte("name: a\nschedule:\n  at: "+text+"\n  zone: Europe/Berlin"), nil)
 		require.NoError(t, err, text)
 		require.Equal(t, want, jobs[0].Schedule.At.Format(time.RFC3339Nano))
 	}
@@ -87,7 +87,7 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		{"a.json", "{\n\"name\": \"a", "a.json: line 2"},
 		{"a.toml", "name = 'a'\n\n[retry]\nmost = 1.5", "a.toml: line 4: retry.most"},
 	} {
-		_, err := jobfile.Parse(c.file, []byte(c.text))
+		_, err := jobfile.Parse(c.file, []byte(c.text), nil)
 		require.ErrorContains(t, err, c.want, c.text)
 		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err))
 	}
@@ -130,7 +130,7 @@ func TestExportIsReadBack(t *testing.T) {
 		file, err := jobfile.YAML(jobs)
 		require.NoError(t, err)
 		require.Contains(t, file, "timeout: none")
-		got, err := jobfile.Parse("a.yaml", []byte(file))
+		got, err := jobfile.Parse("a.yaml", []byte(file), nil)
 		require.NoError(t, err, file)
 		require.Equal(t, jobs, jobfile.Specs(got), file)
 	}
@@ -158,7 +158,7 @@ func TestDirectoriesAreReadWhole(t *testing.T) {
 		"jobs/sub/B.YML": "name: b", "jobs/sub/loop": "-> ..", "jobs/again.yaml": "-> sub/B.YML", "jobs/more": "-> ../shared",
 		"jobs/.c.yaml": "name: c", "jobs/.#a.yaml": "-> editor", "jobs/._a.yaml": "\x00\x05", "jobs/.gitlab-ci.yml": "stages: [test]", "jobs/README": "",
 	})
-	in, err := jobfile.Read([]string{filepath.Join(root, "current"), filepath.Join(root, "shared")}, nil)
+	in, err := jobfile.Read([]string{filepath.Join(root, "current"), filepath.Join(root, "shared")}, nil, nil)
 	require.NoError(t, err)
 
 	var names []string
@@ -180,12 +180,12 @@ func TestPartlyReadInputIsAnError(t *testing.T) {
 		{"jobs/b.yaml", "\nname: a", "b.yaml: line 2: name: duplicate job default/a"},
 	} {
 		root := tree(t, map[string]string{"jobs/a.yaml": "name: a", c.name: c.content})
-		_, err := jobfile.Read([]string{filepath.Join(root, "jobs")}, nil)
+		_, err := jobfile.Read([]string{filepath.Join(root, "jobs")}, nil, nil)
 		require.ErrorContains(t, err, c.want, c)
 	}
 
-	_, err := jobfile.Read([]string{"-", t.TempDir()}, strings.NewReader("name: a"))
+	_, err := jobfile.Read([]string{"-", t.TempDir()}, strings.NewReader("name: a"), nil)
 	require.ErrorContains(t, err, "contains no job")
-	_, err = jobfile.Read([]string{"/dev/zero"}, nil)
+	_, err = jobfile.Read([]string{"/dev/zero"}, nil, nil)
 	require.ErrorContains(t, err, "larger than the limit")
 }

@@ -8,11 +8,9 @@ import (
 	"nekoq/services/doors"
 )
 
-// SetClient records the authenticated caller of the request of ctx. Server.Clients and Server.Reconnect
-// then identify the connection by that principal. It does nothing with Options.Standard.
-func SetClient(ctx context.Context, principal auth.Principal) { _ = AdmitClient(ctx, principal) }
-
-// AdmitClient is like SetClient, but returns the error of doors.Identify, with which the request must be rejected.
+// AdmitClient records the authenticated caller of the request of ctx. Server.Clients and Server.Reconnect then
+// identify the connection by that principal. It returns the error of doors.Identify, with which the request must be
+// rejected. It does nothing with Options.Standard.
 func AdmitClient(ctx context.Context, principal auth.Principal) error {
 	if s, ok := ctx.Value(streamKey{}).(*stream); ok {
 		return s.c.setClient(&principal)

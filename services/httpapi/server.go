@@ -226,9 +226,6 @@ func (s *Server) API() *huma.OpenAPI {
 // SetConfig changes the settings of a running server. Only fields with the tag live may differ from the current ones.
 func (s *Server) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Config returns the current settings.
-func (s *Server) Config() Config { return *s.cfg.Load() }
-
 // Handler returns a handler that serves requests in process, without a port.
 func (s *Server) Handler() http.Handler { return s.handler }
 

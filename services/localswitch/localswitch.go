@@ -145,7 +145,7 @@ func (s *Switch) prepare(ctx context.Context, o Options) (err error) {
 }
 
 func (s *Switch) apply(ctx context.Context, path string) error {
-	files, err := manifestfile.Read([]string{path}, os.Stdin)
+	files, err := manifestfile.Read([]string{path}, os.Stdin, os.Getenv)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type Budget struct {
 
 	mu         sync.Mutex
 	size, used int64
-	waiters    *share.Counter // by user; see AddWaiterOf
+	waiters    *share.Counter // by user; see AddWaiter
 	freed      wake.Broadcast // notified when memory is released
 }
 
@@ -54,16 +54,10 @@ func (b *Budget) Usage() (used, size int64) {
 // waiterBytes covers the goroutine and the state of a waiting request.
 const waiterBytes = 16 << 10
 
-// AddWaiter is AddWaiterOf for a request whose user is not known.
-func (b *Budget) AddWaiter() error { return b.AddWaiterOf("") }
-
-// RemoveWaiter undoes a successful AddWaiter.
-func (b *Budget) RemoveWaiter() { b.RemoveWaiterOf("") }
-
-// AddWaiterOf charges the budget for a user's request that may wait for long, until RemoveWaiterOf. Such requests
+// AddWaiter charges the budget for a user's request that may wait for long, until RemoveWaiter. Such requests
 // get half of the budget, so that memory remains for their responses, and beyond that a user with few is still
 // served. Large requests cannot keep them out. b may be nil.
-func (b *Budget) AddWaiterOf(user string) error {
+func (b *Budget) AddWaiter(user string) error {
 	if b == nil {
 		return nil
 	}
@@ -80,8 +74,8 @@ func (b *Budget) AddWaiterOf(user string) error {
 	return nil
 }
 
-// RemoveWaiterOf undoes a successful AddWaiterOf.
-func (b *Budget) RemoveWaiterOf(user string) {
+// RemoveWaiter undoes a successful AddWaiter.
+func (b *Budget) RemoveWaiter(user string) {
 	if b == nil {
 		return
 	}

@@ -4,9 +4,8 @@
 // A service takes four steps:
 //
 //  1. The operation that stores a definition checks that its caller has every permission that the work
-//     needs, and puts [Checker.Caller] into the same command, under
-//     c.Since(owner.Since, !p.Owner.IsZero()). Operations that check fewer permissions, such as a resume,
-//     leave the owner as it is.
+//     needs, and puts [Checker.Caller] into the same command. Operations that check fewer permissions,
+//     such as a resume, leave the owner as it is.
 //  2. The applier stores the owner with the definition. If the definition is unchanged, it calls
 //     [Owner.TakeOver] and still reports no change.
 //  3. Whatever starts work or hands out a secret calls [Checker.Check] first. Rejected work waits, and
@@ -26,9 +25,6 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
-
-// Since is the first cluster version that records and checks owners.
-const Since = clusterversion.Owners
 
 // Owner is the user on whose behalf stored work runs. It outlives the session of the request, and the
 // expiry of its key or token. The zero value is unrestricted: it stands for work that was stored without authentication.

@@ -14,9 +14,6 @@ import (
 // KindAbsent is the kind of Absent. As the first of several Steps, it makes the others conditional.
 const KindAbsent command.Kind = 0x000a
 
-// AbsentSince is the first cluster version that has KindAbsent.
-const AbsentSince = clusterversion.CreateOnly
-
 // NamedRow identifies the row of a resource that has a name.
 type NamedRow struct {
 	Table TableID

@@ -15,8 +15,6 @@ const (
 )
 
 const (
-	// ClockSince is the first cluster version that records steps of the clock.
-	ClockSince uint32 = clusterversion.ClockSteps
 	// LargeStep is the gap between two commands above which the clock has stepped forward. Downtime
 	// looks the same. An idle leader proposes ClockTick often enough to stay below it.
 	LargeStep = 15 * time.Minute

@@ -4,16 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 )
 
 // KindBatch is like KindSteps for the commands of a Draft. It keeps no results, so only their size limits their number.
 const KindBatch command.Kind = 0x0013
-
-// BatchSince is the first cluster version that has KindBatch.
-const BatchSince = clusterversion.Batches
 
 // Draft is a private copy of the state, on which commands can be tried. It shares the file and the flushing
 // overlay with a view, and builds its own copy of an index when a command first needs it.

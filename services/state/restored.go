@@ -85,9 +85,6 @@ func (r *Restoration) Sequels() (states []*View) {
 	return states
 }
 
-// Gap returns the length of the period whose changes may be lost.
-func (r *Restoration) Gap() time.Duration { return max(r.Now.Sub(r.Taken), 0) }
-
 // Warnf tells the operator of something that a hook could not adjust as usual. It does not change the state.
 func (r *Restoration) Warnf(format string, args ...any) {
 	if r.Warnings != nil {

@@ -13,8 +13,6 @@ import (
 const (
 	// KindSetSite is the kind of SetSite.
 	KindSetSite command.Kind = 0x0012
-	// SiteSince is the first cluster version that has a SiteMode.
-	SiteSince uint32 = clusterversion.Sites
 	// TopicSite has an event for each change of the SiteMode.
 	TopicSite = watch.Topic(tableSystem)
 )

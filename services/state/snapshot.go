@@ -73,11 +73,6 @@ func (s *Snapshot) Term() uint64 { return s.meta.term }
 // Revision returns the snapshot's store revision.
 func (s *Snapshot) Revision() uint64 { return s.meta.revision }
 
-// Configuration returns the snapshot's Raft configuration.
-func (s *Snapshot) Configuration() (index uint64, encoded []byte) {
-	return s.meta.configIndex, s.meta.config
-}
-
 // Size returns the exact number of bytes that WriteTo writes.
 func (s *Snapshot) Size() int64 {
 	return snapshotHeaderBytes + s.tx.Size() + snapshotTrailerBytes

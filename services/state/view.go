@@ -151,9 +151,6 @@ func (v *View) ClusterVersion() uint32 { return v.gen().version }
 // Index returns the last log index that the view includes.
 func (v *View) Index() uint64 { return v.gen().meta.index }
 
-// Term returns the term of the entry at Index.
-func (v *View) Term() uint64 { return v.gen().meta.term }
-
 // Frozen returns the view's immutable copy of the named index, as made by Index.Freeze.
 func (v *View) Frozen(index string) any {
 	g := v.gen()

@@ -20,7 +20,6 @@ const (
 	TopicKV     Topic = 1 // warehouse keys
 	TopicLease  Topic = 2
 	TopicNumgen Topic = 3
-	TopicMember Topic = 4
 	TopicConfig Topic = 6
 )
 

@@ -28,7 +28,7 @@ var upperLayers = [][]string{
 	{"internal/backup/extract"},
 	{"configs"},
 	{"server"},
-	{"services/localswitch", "services/app", "services/gateway"},
+	{"services/localswitch"},
 	{"cmd", "deploy", "examples"},
 	{"services/testkit", "test"},
 }

@@ -20,7 +20,7 @@ var sharedLimits = []struct {
 		"doors.memory_bytes", "services/internal/link.ErrEvicted", "services/internal/link.ErrMemoryLimit",
 	}},
 	{"user or address", "services/httpapi", []string{"http.max_concurrent_requests", "http.max_waiting", "services/httpapi.tooMany"}},
-	{"user", "services/memory", []string{"services/memory.AddWaiterOf"}},
+	{"user", "services/memory", []string{"services/memory.AddWaiter"}},
 	{"user", "internal/idempotency", []string{"internal/idempotency.errStoreFull"}},
 	{"user", "services/access/accesstable", []string{"services/access/accesstable.checkTokenLimit"}},
 	{"key", "services/access/credentials", []string{"services/access/credentials.Use"}},

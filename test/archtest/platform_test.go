@@ -8,9 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// isFormerPath reports whether a package holds only deprecated aliases of one that has moved.
-var isFormerPath = under("services/app", "services/gateway", "services/testkit/etcdload")
-
 // isAbovePlatform matches the packages that lie among the platform's, but run a whole node or are its clients.
 var isAbovePlatform = under("services/localswitch", "internal/backup/extract", "internal/backup/keyfile", "internal/filevalue")
 
@@ -27,24 +24,13 @@ func moduleImports(p Package) (imports []string) {
 // The platform imports only itself, which also rules out indirect imports of a product service.
 func TestPlatformImportsNoProductService(t *testing.T) {
 	isPlatform := func(pkg string) bool {
-		return under("services", "internal")(pkg) && !isFormerPath(pkg) && !isAbovePlatform(pkg)
+		return under("services", "internal")(pkg) && !isAbovePlatform(pkg)
 	}
 
 	for _, p := range listAll(t) {
 		if pkg := strings.TrimPrefix(p.ImportPath, Module); isPlatform(pkg) {
 			assert.Empty(t, slices.DeleteFunc(moduleImports(p), isPlatform),
 				"%s is below the product services, and so are its tests: code that needs one belongs in server or test", pkg)
-		}
-	}
-}
-
-func TestNothingImportsAFormerPath(t *testing.T) {
-	for _, p := range listAll(t) {
-		for _, to := range moduleImports(p) {
-			testsAliases := p.ImportPath == Module+"server" && to == "services/app"
-			if isFormerPath(to) && !testsAliases {
-				t.Errorf("%s imports %s, which remains only for users' programs: import the package that it names", p.ImportPath, to)
-			}
 		}
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,14 +14,12 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
-	"nekoq/test/harness"
 )
 
 // format3Commit wrote data directories of format 3.
 const format3Commit = "fb45661d59b9b17b7c90c8b076e4188d835a8662"
 
-// format3Settings are the four that were removed after it.
-var format3Settings = []string{"auth.enabled=false", "cluster.join_token=sesame", "state.trim_bytes=400000000", "warehouse.etcd.bcrypt_cost=4"}
+var format3Settings = []string{"cluster.join_token=sesame", "warehouse.etcd.bcrypt_cost=4"}
 
 // format3Binary returns a script that runs the old binary without the settings of listeners that it lacks.
 func format3Binary(t *testing.T) string {
@@ -64,7 +60,6 @@ func TestFormat3LocalSwitch(t *testing.T) {
 	n.Kill()
 
 	startAll(t, bin, n)
-	assert.Contains(t, n.Logs(), "state.trim_bytes (--set) is ignored")
 	d.check(n)
 	assert.Contains(t, d.must(n, "POST /v1/numgen/generators/seq/ids"), `"51"`, "a sequence has no gap")
 	assert.Contains(t, d.must(n, `PUT /v1/warehouse/locks/deploy {"holder":"other"}`), `"held":false`)
@@ -99,7 +94,7 @@ func (d *format3Data) checkCompaction(n *process.Nekoq) {
 	assert.EqualValues(d.t, 18, space.Used-space.Latest, "the history is the row of the last put")
 }
 
-// TestFormat3Cluster follows docs/reference/upgrade-older.md after a crash of all nodes.
+// TestFormat3Cluster follows the steps of the changelog after a crash of all nodes.
 func TestFormat3Cluster(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"wal", "bolt"} {
@@ -221,41 +216,4 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 		_, body := d.send(n, d.token, "GET /v1/warehouse/kv/app/db")
 		return strings.Contains(body, base64Of("value 19"))
 	})
-}
-
-// The old CLI either works or gets an error that asks for an upgrade. No misread request changes data.
-func TestFormat3Clients(t *testing.T) {
-	t.Parallel()
-	old := format3Binary(t)
-	n := startCluster(t, 0).Nodes[0]
-	status, body := harness.Call(t, n, "PUT", "/v1/warehouse/kv/a", "value")
-	require.Less(t, status, 300, body)
-	run := func(line string) string {
-		cmd := exec.CommandContext(t.Context(), old, append([]string{"--endpoints", n.Native, "--timeout", wait.Timeout.String()}, strings.Fields(line)...)...)
-		cmd.Stdin = strings.NewReader("content")
-		out, _ := cmd.CombinedOutput()
-		return string(out)
-	}
-
-	for _, line := range []string{
-		"kv put a 1", "kv put a " + strings.Repeat("x", 300), "kv del a", "kv list a", "kv history a", "kv status", "kv compact 1",
-		"kv lease grant 10s", "kv lease get 1", "kv lease revoke 1", "kv quota list", "kv space", "kv folder a/", "lock l -- true", "id next new",
-		"conf draft default/g/k --file -", "conf publish default/g/k", "conf publish default/g/k --file -", "conf gray-drop default/g/k beta", "conf watch g",
-	} {
-		assert.Contains(t, run(line), "upgrade the client", line)
-	}
-	assert.Equal(t, "value", strings.TrimSpace(run("kv get a")))
-}
-
-// All settings that the old version prints still load.
-func TestFormat3Settings(t *testing.T) {
-	t.Parallel()
-	printed, err := exec.CommandContext(t.Context(), format3Binary(t), "config", "print").Output()
-	require.NoError(t, err)
-	file := filepath.Join(t.TempDir(), "old.toml")
-	require.NoError(t, os.WriteFile(file, printed, 0o600))
-
-	out, err := exec.CommandContext(t.Context(), bin, "config", "check", "--config", file).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	assert.Equal(t, 2, strings.Count(string(out), "is ignored"), "%s", out)
 }

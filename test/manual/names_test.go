@@ -154,9 +154,6 @@ var (
 	fileExtension   = regexp.MustCompile(`\.(db|json|key|log|md|pem|toml|yaml)$`)
 )
 
-// notSettings begin like a setting, but are attributes, fields, methods or retired settings.
-var notSettings = []string{"auth.enabled", "state.trim_bytes"}
-
 func TestNamedSettingsExist(t *testing.T) {
 	settings, operations := firstCells(readPage(t, "docs/reference/settings.md")), firstCells(readPage(t, "docs/reference/permissions.md"))
 	begins := func(prefix string) bool {
@@ -174,7 +171,7 @@ func TestNamedSettingsExist(t *testing.T) {
 		for _, match := range dottedName.FindAllStringSubmatch(code, -1) {
 			name := match[1]
 			section, _, _ := strings.Cut(name, ".")
-			isOther := !exists(section) || slices.Contains(operations, name) || slices.Contains(notSettings, name) || fileExtension.MatchString(name)
+			isOther := !exists(section) || slices.Contains(operations, name) || fileExtension.MatchString(name)
 			if !exists(name) && (!isOther || strings.HasPrefix(match[0], "--set")) {
 				t.Errorf("%s: there is no setting %s", position, name)
 			}

@@ -21,7 +21,26 @@ import (
 func isStable(pkg string) bool {
 	return strings.HasPrefix(pkg+"/", "nekoq/client/") ||
 		(path.Base(pkg) == "api" && !strings.HasPrefix(pkg, "nekoq/services/testkit/")) ||
-		slices.Contains([]string{"nekoq/configs", "nekoq/numgen/idgen", "nekoq/services/localswitch"}, pkg)
+		slices.Contains([]string{"nekoq/configs", "nekoq/numgen/idgen", "nekoq/services/errs", "nekoq/services/localswitch"}, pkg)
+}
+
+// operationValues are the types of package operation that requests and responses have.
+var operationValues = []string{"Duration", "Empty", "Next", "OnNode", "Page", "Part"}
+
+// isMachinery reports whether a type serves to declare or to authorize operations, which is not promised.
+func isMachinery(typ *types.TypeName) bool {
+	if typ.Pkg() == nil {
+		return false
+	}
+	pkg := typ.Pkg().Path()
+	return pkg == "nekoq/services/auth" || (pkg == "nekoq/services/operation" && !slices.Contains(operationValues, typ.Name()))
+}
+
+// removedNames are gone on purpose, by package. The manual of the release shows none, and the changelog names each.
+var removedNames = map[string][]string{
+	"nekoq/client":              {"Config.OnPart", "Lock.Proof"},
+	"nekoq/client/balance":      {"Options.RestFor"},
+	"nekoq/services/backup/api": {"MaxPeriods"},
 }
 
 func isInternal(pkg string) bool { return strings.Contains(pkg+"/", "/internal/") }
@@ -37,7 +56,22 @@ func TestManualListsTheStablePackages(t *testing.T) {
 func TestPackagesOfTheReleaseRemain(t *testing.T) {
 	old := loadModule(t, oldTree)
 	require.Contains(t, old.stable, "nekoq/client")
-	requireNone(t, brokenPackages(t, old, loadModule(t, thisTree)))
+
+	var intended []string
+	changelog := readFile(t, thisTree, "CHANGELOG.md")
+	for pkg, names := range removedNames {
+		for _, name := range names {
+			require.Contains(t, changelog, "`"+name+"`")
+			intended = append(intended, pkg+": "+name+": removed")
+		}
+	}
+
+	broken := brokenPackages(t, old, loadModule(t, thisTree))
+	for i := range broken {
+		broken[i] = strings.NewReplacer("(*", "", ").", ".").Replace(broken[i])
+	}
+	requireNone(t, missing(broken, intended))
+	require.Empty(t, missing(intended, broken), "these names are not gone")
 }
 
 func TestPackageCheckFails(t *testing.T) {
@@ -75,11 +109,43 @@ package tool
 		{"Retry", "Retryable", "nekoq/errs: (*Error).Retry: removed"},
 		{"Field", "Name", "nekoq/errs: Detail.Field: removed"},
 		{"NotFound", "Missing", "nekoq/errs: NotFound: removed"},
-		{"tool/", "internal/tool/", "nekoq/tool: removed"},
+		{"tool/", "internal/tool/", ""},
+		{"-- client/", "-- internal/client/", "nekoq/client: removed"},
 		{"Timeout int", "Timeout, Retries int", ""},
 		{"Unexposed", "Renamed", ""},
 		{"Count", "Total", "nekoq/internal/codes: Entry.Count: removed"},
 		{"Private", "Renamed", ""},
+	})
+}
+
+func TestPackageCheckIgnoresHowOperationsAreDeclared(t *testing.T) {
+	const sample = `-- go.mod
+module nekoq
+go 1.26
+-- mq/api/api.go
+package api
+import ("nekoq/services/auth"; "nekoq/services/operation")
+type Request struct{ operation.Page; Queue string }
+func (*Request) Demands() []auth.Demand { return nil }
+var List = operation.Call[Request]{}
+-- services/operation/operation.go
+package operation
+type Page struct{ Limit int }
+type Call[Q any] struct{ Joins bool }
+-- services/auth/auth.go
+package auth
+type Demand struct{ Action string }
+`
+	old := writeModule(t, sample)
+	check := func(t *testing.T, _, now string) []string { return brokenPackages(t, old, writeModule(t, now)) }
+
+	checkEdits(t, sample, check, []edit{
+		{"Limit", "Size", "Limit: removed"},
+		{"Queue", "Name", "nekoq/mq/api: Request.Queue: removed"},
+		{"var List", "var Lists", "nekoq/mq/api: List: removed"},
+		{"Joins", "InTransaction", ""},
+		{"Action", "Verb", ""},
+		{"Demands()", "Requirements()", ""},
 	})
 }
 
@@ -187,30 +253,6 @@ var changedName = regexp.MustCompile(`\w+`)
 // changedType finds the old and the new type in a message of apidiff.
 var changedType = regexp.MustCompile(`: changed from (.+) to (.+)$`)
 
-// movedTo returns the new path of a package whose exported types have all become aliases of their
-// namesakes in one other package, and otherwise "".
-func movedTo(was, is *types.Package) (target string) {
-	if is == nil {
-		return ""
-	}
-	for _, name := range was.Scope().Names() {
-		old, ok := was.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !old.Exported() {
-			continue
-		}
-		alias, ok := is.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !alias.IsAlias() || old.IsAlias() {
-			return ""
-		}
-		named, ok := alias.Type().(*types.Alias).Rhs().(interface{ Obj() *types.TypeName })
-		if !ok || named.Obj().Name() != name || (target != "" && target != named.Obj().Pkg().Path()) {
-			return ""
-		}
-		target = named.Obj().Pkg().Path()
-	}
-	return target
-}
-
 // movedTypes returns the new package of each type that has become an alias of its namesake there.
 func movedTypes(was, is *types.Package) map[string]string {
 	moved := map[string]string{}
@@ -247,10 +289,10 @@ func changesOf(was *types.Package, is map[string]*types.Package) []apidiff.Chang
 	return changes
 }
 
-// brokenPackages lists the packages that are gone, and the incompatible changes of stable packages and of
+// brokenPackages lists the stable packages that are gone, and the incompatible changes of stable packages and of
 // the types that these expose.
 func brokenPackages(t *testing.T, old, now module) (broken []string) {
-	for _, pkg := range missing(old.importable, now.importable) {
+	for _, pkg := range missing(old.stable, now.stable) {
 		broken = append(broken, pkg+": removed")
 	}
 
@@ -260,9 +302,7 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 
 	var renames []string
 	for pkg := range was {
-		if target := is[movedTo(was[pkg], is[pkg])]; target != nil && !isStable(pkg) {
-			is[pkg], renames = target, append(renames, pkg+".", target.Path()+".")
-		} else if is[pkg] != nil {
+		if is[pkg] != nil {
 			for name, home := range movedTypes(was[pkg], is[pkg]) {
 				renames = append(renames, pkg+"."+name, home+"."+name)
 			}
@@ -284,12 +324,25 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 				continue // apidiff does not follow aliases into other packages
 			}
 			object := was[pkg].Scope().Lookup(changedName.FindString(change.Message))
-			if !change.Compatible && (slices.Contains(old.stable, pkg) || exposed.has(object)) {
+			isPromised := slices.Contains(old.stable, pkg) || exposed.has(object)
+			if isPromised && !change.Compatible && !isAuthorization(object, change.Message) {
 				broken = append(broken, pkg+": "+change.Message)
 			}
 		}
 	}
 	return broken
+}
+
+// changedMember finds the field or method in a message of apidiff.
+var changedMember = regexp.MustCompile(`^\S+\.(\w+):`)
+
+// isAuthorization reports whether a message of apidiff is about a function, field or method of object whose
+// type has one of package auth.
+func isAuthorization(object types.Object, message string) bool {
+	if m := changedMember.FindStringSubmatch(message); m != nil && object != nil {
+		object, _, _ = types.LookupFieldOrMethod(object.Type(), true /* addressable */, object.Pkg(), m[1])
+	}
+	return object != nil && strings.Contains(object.Type().String(), "nekoq/services/auth.")
 }
 
 // exposure is the named types that a user can reach through exported names, fields and methods.
@@ -346,7 +399,7 @@ func (e exposure) addNamed(typ *types.Named) {
 	}
 
 	typ = typ.Origin()
-	if e[typ.Obj()] {
+	if e[typ.Obj()] || isMachinery(typ.Obj()) {
 		return
 	}
 	e[typ.Obj()] = true

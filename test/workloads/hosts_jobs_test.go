@@ -19,7 +19,7 @@ import (
 )
 
 func (s *site) applyJobs(file string) {
-	parsed, err := jobfile.Parse("jobs.yaml", []byte(file))
+	parsed, err := jobfile.Parse("jobs.yaml", []byte(file), nil)
 	require.NoError(s.t, err)
 	succeed(s.t, s.root, &jobs.Apply, &jobs.ApplyRequest{Jobs: jobfile.Specs(parsed)})
 }

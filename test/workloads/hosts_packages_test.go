@@ -51,7 +51,7 @@ func (f shopFiles) writeProgram(end string) {
 
 // apply deploys a path as the CLI does, and reports whether that made a release.
 func (f shopFiles) apply(c *client.Client, match appfile.MatchFunc, path string) bool {
-	file, err := appfile.Parse("shop.yaml", []byte("{name: shop, command: [./run], package: "+path+"}"))
+	file, err := appfile.Parse("shop.yaml", []byte("{name: shop, command: [./run], package: "+path+"}"), nil)
 	require.NoError(f.t, err)
 	file.Match = match
 

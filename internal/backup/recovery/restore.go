@@ -58,14 +58,9 @@ type Options struct {
 	Keys *seal.Keyring
 }
 
-// Restore restores a backup into an empty data directory. The restored state is held, it belongs to no cluster,
-// and its revisions and IDs continue above any that the original can have reached by now. The staging
-// directory of an interrupted restore is discarded.
-func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Restored, error) {
-	return (&Tool{Files: *f}).RestoreFile(ctx, in, dir, Options{Hold: true})
-}
-
-// RestoreFile is Files.Restore with options.
+// RestoreFile restores a backup into an empty data directory. The restored state belongs to no cluster, and its
+// revisions and IDs continue above any that the original can have reached by now. The staging directory of an
+// interrupted restore is discarded.
 func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Options) (*api.Restored, error) {
 	return t.stage(dir, func(m *state.Machine, staging string, out *api.Restored) (err error) {
 		folder := lazyFolder{open: t.OpenStreams, dir: staging, warnings: &out.Warnings}

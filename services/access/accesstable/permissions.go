@@ -245,19 +245,6 @@ func (r *Rights) MayWrite(key, end []byte, from netip.Addr) bool {
 	return r.MayOnKeys(auth.Write, key, end, from)
 }
 
-// MayDeleteWhatItWrites reports whether an etcd client may delete every key that it may write.
-func (r *Rights) MayDeleteWhatItWrites(from netip.Addr) bool {
-	q := Question{Action: auth.Write, Kind: "key", Door: "etcd", From: from}
-	for _, names := range r.Within(&q) {
-		q.Action = auth.Delete
-		q.Names = names
-		if !r.Allows(&q) {
-			return false
-		}
-	}
-	return true
-}
-
 // MayOnKeys is MayRead for any action.
 func (r *Rights) MayOnKeys(a auth.Action, key, end []byte, from netip.Addr) bool {
 	if r.Root {

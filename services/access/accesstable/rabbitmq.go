@@ -4,14 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
 const (
-	// RabbitSince is the cluster version with virtual hosts and RabbitMQ's accounts.
-	RabbitSince = clusterversion.RabbitMQAccounts
 	// RabbitOrigin is the Origin of the rows that a RabbitChange creates, and starts that of a migration from RabbitMQ.
 	RabbitOrigin = "rabbitmq/"
 	// TagRolePrefix and a RabbitMQ tag make the name of a built-in role.

@@ -13,9 +13,6 @@ import (
 	"nekoq/services/state"
 )
 
-// RevokeSince is the first cluster version that records who created a credential, and remembers revocations.
-const RevokeSince = clusterversion.Revocations
-
 // Revoke is the payload of KindTokenRevoke.
 type Revoke struct {
 	Token string

@@ -90,13 +90,8 @@ func (p *Passwords) Hash(ctx context.Context, password string) ([]byte, error) {
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(key)), nil
 }
 
-// HashForEtcd is like Hash but uses bcrypt, so that the password still works when a snapshot is restored
-// into etcd. Like etcd, it returns bcrypt's error for a password of more than 72 bytes.
-func (p *Passwords) HashForEtcd(ctx context.Context, password string) ([]byte, error) {
-	return p.HashBcrypt(ctx, password, bcrypt.DefaultCost)
-}
-
-// HashBcrypt is HashForEtcd with a work factor; 0 is the default.
+// HashBcrypt is like Hash but uses bcrypt, so that the password still works when a snapshot is restored into etcd.
+// cost is the work factor, or 0 for the default. Like etcd, it returns bcrypt's error for more than 72 bytes.
 func (p *Passwords) HashBcrypt(ctx context.Context, password string, cost int) ([]byte, error) {
 	release, err := p.acquire(ctx)
 	if err != nil {

@@ -39,11 +39,6 @@ type HandoverRequest struct {
 	Force bool `json:"force,omitempty" doc:"With undo: serve again although the store cannot be reached. The standby must not be promoted."`
 }
 
-// MaxPeriods is a number of periods.
-//
-// Deprecated: Status.Periods is complete, whatever its length.
-const MaxPeriods = 1000
-
 // Status describes the backups of a cluster.
 type Status struct {
 	Node      string `json:"node" doc:"ID of the responding node."`

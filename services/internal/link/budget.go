@@ -67,22 +67,6 @@ func (s *Share) Take(n int64) bool {
 	return true
 }
 
-// TakeOrWait acquires n units and returns nil. If they are not available, it returns a channel that is
-// closed when the caller should retry.
-func (s *Share) TakeOrWait(n int64) <-chan struct{} {
-	if s == nil {
-		return nil
-	}
-	s.budget.mu.Lock()
-	defer s.budget.mu.Unlock()
-
-	if n > s.freeLocked() {
-		return s.budget.freed.Next()
-	}
-	s.addLocked(n)
-	return nil
-}
-
 // freeLocked returns how many units the share can take.
 func (s *Share) freeLocked() int64 {
 	return max(s.budget.reserved-s.used, 0) + max(s.budget.commonFree, 0)

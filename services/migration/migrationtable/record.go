@@ -7,15 +7,11 @@ package migrationtable
 import (
 	"cmp"
 
-	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
-
-// Version is the first cluster version with migrations.
-const Version = clusterversion.Migrations
 
 // The tables of migrations.
 const (

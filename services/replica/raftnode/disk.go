@@ -123,6 +123,3 @@ func errStorageFull(cause error) *errs.Error {
 	return errs.New(errs.StorageFull,
 		"the disk of the data directory is full; reads continue, and writes resume when space is freed").Wrap(cause)
 }
-
-// FreeBytes returns the free bytes of a directory's file system.
-func FreeBytes(dir string) (int64, error) { return disk.Free(dir) }

@@ -33,12 +33,6 @@ func PositiveDuration(dst any, text, _ string) (want string) {
 	return ""
 }
 
-// Decode decodes n into the struct that dst points to, and returns the line numbers of its fields. file
-// is the name used in errors.
-func Decode(file string, n *format.Node, dst any, custom ScalarFunc) (Lines, error) {
-	return Options{Scalar: custom}.Decode(file, n, dst)
-}
-
 // Options adapt decoding to one kind of file.
 type Options struct {
 	Scalar ScalarFunc
@@ -48,7 +42,8 @@ type Options struct {
 	Filter Filter
 }
 
-// Decode is like the function [Decode], with these options.
+// Decode decodes n into the struct that dst points to, and returns the line numbers of its fields. file
+// is the name used in errors.
 func (o Options) Decode(file string, n *format.Node, dst any) (Lines, error) {
 	d := decoder{Options: o, file: file, lines: Lines{first: n.Line}}
 	err := d.decodeValue(reflect.ValueOf(dst).Elem(), n, location{line: n.Line})

@@ -33,10 +33,6 @@ func admitTOML(b []byte, mem budget) error {
 	return m.errorAt("unexpected character")
 }
 
-// TOMLKeyBytes estimates the memory for parsing a TOML content. The library keeps the full path of every
-// key and table, which can far exceed the size of the content.
-func TOMLKeyBytes(b []byte) int { return measureTOML(b).bytes }
-
 // tomlMeter scans the keys and brackets of a text, in constant memory and without recursion.
 type tomlMeter struct {
 	text []byte

@@ -14,6 +14,7 @@ import (
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/internal/backup/extract"
+	"nekoq/internal/backup/recovery"
 	messaging "nekoq/mq"
 	mq "nekoq/mq/api"
 	"nekoq/server"
@@ -387,7 +388,7 @@ func TestExtractTheLastMessagesOfALostSite(t *testing.T) {
 		file, err := old.client.TakeBackup(t.Context(), client.BackupRequest{})
 		require.NoError(t, err)
 		defer file.Close()
-		_, err = server.RestoreBackup(t.Context(), file, dir, t.Output(), nil)
+		_, err = server.Recovery(t.Output(), nil, nil).RestoreFile(t.Context(), file, dir, recovery.Options{Hold: true})
 		require.NoError(t, err)
 		old.publish(0, "late")
 		old.backUp()

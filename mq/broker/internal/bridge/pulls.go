@@ -107,7 +107,7 @@ func (s *pullServer) addPull(p *pull, maxWaiting int) (added bool) {
 	if queues.count(nil) >= maxWaiting && queues.count(s.hasSubscriber) >= maxWaiting {
 		return false
 	}
-	if s.limits.Requests.AddWaiterOf(pullUser) != nil {
+	if s.limits.Requests.AddWaiter(pullUser) != nil {
 		return false
 	}
 
@@ -153,7 +153,7 @@ func (s *pullServer) servePulls(p *pull) {
 
 // removePull dequeues p and returns the next pull of its inbox, or nil.
 func (s *pullServer) removePull(p *pull) (next *pull) {
-	s.limits.Requests.RemoveWaiterOf(pullUser)
+	s.limits.Requests.RemoveWaiter(pullUser)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

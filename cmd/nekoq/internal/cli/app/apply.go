@@ -39,7 +39,7 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 			return errs.New(errs.InvalidArgument, "--file is given %d times; apply one app at a time", len(*files))
 		}
 		if *dryRun {
-			manifest, err := manifestfile.ReadWith(*files, a.Stdin, a.Variable)
+			manifest, err := manifestfile.Read(*files, a.Stdin, a.Variable)
 			if err == nil {
 				_, err = apply.Run(ctx, a.State, c, manifest, manifestapi.ApplyManifestRequest{DryRun: true, Redeploy: true})
 			}
@@ -82,7 +82,7 @@ func (a *app) applyFile(ctx context.Context, c *client.Client, path string) (app
 		name = "standard input"
 	}
 	values := filevalue.Reader{Getenv: a.Variable}
-	file, err := appfile.ParseWith(name, b, values.Filter)
+	file, err := appfile.Parse(name, b, values.Filter)
 	if err != nil {
 		return applied, err
 	}

@@ -56,7 +56,7 @@ While the item of an app is unchanged, an apply neither undoes its rollback nor 
 	_ = cmd.MarkFlagRequired("file")
 
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
-		files, err := manifestfile.ReadWith(append(*paths, more...), s.Stdin, s.Variable)
+		files, err := manifestfile.Read(append(*paths, more...), s.Stdin, s.Variable)
 		if err != nil {
 			return err
 		}

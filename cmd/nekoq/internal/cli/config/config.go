@@ -13,7 +13,6 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/cmd/nekoq/internal/cli/serve"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
@@ -50,10 +49,6 @@ or a release number.`,
 		a.confRollback(), a.confDelete(), a.confSet(), a.confGray(), a.confGrayEnd("gray-promote"), a.confGrayEnd("gray-drop"),
 		a.confEffective(), a.confWatch(), a.confListeners(), a.confClone(),
 		a.confCompare(), a.confImport(), a.confExport(), a.confGroup(), a.confScope())
-	for _, alias := range serve.SettingsCommand(a.State).Commands() { // "config print" and "config check" remain as hidden aliases
-		alias.Hidden = true
-		cmd.AddCommand(alias)
-	}
 	a.CompleteSubcommands(cmd, itemNames, "effective", "watch", "import", "export", "list", "listeners", "drafts")
 	return cmd
 }

@@ -48,7 +48,7 @@ Nothing changes if a file cannot be read, or if a file or directory contains no 
 				"--area, --label, --prefix and --all select the jobs for --prune and require it; the area of a job is set in its file")
 		}
 		values := &filevalue.Reader{Getenv: a.Variable}
-		in, err := jobfile.ReadWith(files, a.Stdin, values.Filter)
+		in, err := jobfile.Read(files, a.Stdin, values.Filter)
 		if err != nil {
 			return err
 		}

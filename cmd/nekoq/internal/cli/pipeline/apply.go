@@ -77,7 +77,7 @@ func (a *app) readDefinitions(paths []string, values *filevalue.Reader) (all []p
 		if path == "-" {
 			path = "standard input"
 		}
-		defs, err := pipelinefile.ParseWith(path, b, values.Filter)
+		defs, err := pipelinefile.Parse(path, b, values.Filter)
 		if err != nil {
 			return nil, err
 		}

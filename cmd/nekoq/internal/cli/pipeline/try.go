@@ -103,7 +103,7 @@ func (a *app) readSteps(files, args []string) (*pipelinefile.Definition, error) 
 		return nil, err
 	}
 	values := &filevalue.Reader{Getenv: a.Variable}
-	defs, err := pipelinefile.ParseStepsWith(files[0], b, onlyForSteps(values.Filter))
+	defs, err := pipelinefile.ParseSteps(files[0], b, onlyForSteps(values.Filter))
 	if err != nil {
 		return nil, values.HideError(err)
 	}

@@ -17,7 +17,7 @@ func (a *app) prepareApply(cfg *configs.Config, paths []string) (func(ctx contex
 	if cfg.Mode == configs.ModeCluster || cfg.TLS.ModeOf("native", false /* secure */) == tlsdoor.Required {
 		return nil, errs.New(errs.InvalidArgument, `--apply needs a LocalSwitch that does not require TLS; start without it, and run "nekoq apply"`)
 	}
-	files, err := manifestfile.ReadWith(paths, a.Stdin, a.Variable)
+	files, err := manifestfile.Read(paths, a.Stdin, a.Variable)
 	if err != nil {
 		return nil, err
 	}

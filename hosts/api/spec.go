@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"nekoq/internal/lazyregexp"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -29,7 +31,7 @@ var (
 	platformPattern = lazyregexp.New(`^[a-z0-9]+/[a-z0-9]+$`)
 	variablePattern = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	userPattern     = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
-	sizePattern     = lazyregexp.New(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
+	sizePattern     = lazyregexp.New(`^[0-9]+(\.[0-9]+)? ?(B|kB|[KMGT]i?B)?$`)
 
 	// referencePattern matches an escaped dollar sign, or a reference up to its closing brace if it has one.
 	referencePattern = lazyregexp.New(`\$\$|\$\{[^}]*\}?`)
@@ -387,20 +389,14 @@ func valueOf(field string, ref Reference, template string, lookup func(Reference
 	return lookup(ref)
 }
 
-var sizeUnits = map[string]float64{
-	"": 1, "B": 1,
-	"kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12,
-	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
-}
-
 // ParseSize returns the number of bytes in a size such as 512MiB or 1.5GB.
 func ParseSize(size string) (int64, error) {
-	parts := sizePattern().FindStringSubmatch(size)
-	if parts == nil || sizeUnits[parts[2]] == 0 {
+	// The library would also read 1,5GB as 15 GB, and 512m, which means something else to each tool.
+	if !sizePattern().MatchString(size) {
 		return 0, errors.New("expected a size such as 512MiB or 2GB")
 	}
-	n, err := strconv.ParseFloat(parts[1], 64)
-	if n *= sizeUnits[parts[2]]; err != nil || n >= math.MaxInt64 {
+	n, err := humanize.ParseBytes(size)
+	if err != nil || n >= math.MaxInt64 {
 		return 0, errors.New("the size is too large")
 	}
 	return int64(n), nil

@@ -81,7 +81,7 @@ func TestExpandEnv(t *testing.T) {
 }
 
 func TestParseSize(t *testing.T) {
-	for text, want := range map[string]int64{"512MiB": 512 << 20, "1.5 GB": 15e8, "7": 7, "": 0, "-1MiB": 0, "1mib": 0, "9999999999TiB": 0} {
+	for text, want := range map[string]int64{"512MiB": 512 << 20, "1.5 GB": 15e8, "7": 7, "": 0, "-1MiB": 0, "1mib": 0, "1,5GB": 0, "9999999999TiB": 0} {
 		got, err := api.ParseSize(text)
 		require.Equal(t, want, got, text)
 		require.Equal(t, want == 0, err != nil, text)

@@ -1,6 +1,7 @@
 package filevalue
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"nekoq/internal/lazyregexp"
+	"nekoq/internal/textfile"
 	"nekoq/services/outgoing"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
@@ -138,15 +140,17 @@ func (r *Reader) readFile(path string) (string, error) {
 		return "", fmt.Errorf("cannot read %s: %w", path, err)
 	}
 
-	text := strings.TrimPrefix(string(b), "\ufeff")
+	b, err = textfile.ToUTF8(b)
+	if err != nil || bytes.ContainsRune(b, 0) {
+		return "", fmt.Errorf("the file %s is not UTF-8 text; save it as UTF-8, or encode binary data in base64", path)
+	}
+
+	text := string(b)
 	if line, ok := strings.CutSuffix(text, "\n"); ok {
 		text = strings.TrimSuffix(line, "\r")
 	}
-	switch {
-	case text == "":
+	if text == "" {
 		return "", fmt.Errorf("the file %s is empty; write the secret into it", path)
-	case !utf8.ValidString(text) || strings.ContainsRune(text, 0): // UTF-16 has NUL bytes
-		return "", fmt.Errorf("the file %s is not UTF-8 text; save it as UTF-8, or encode binary data in base64", path)
 	}
 
 	if r.files == nil {

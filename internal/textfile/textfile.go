@@ -3,55 +3,44 @@ package textfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
 )
 
-// wideEncodings are recognised by their byte order marks. UTF-32 comes first, because its little-endian
-// mark begins with that of UTF-16.
-var wideEncodings = []struct {
-	name, bom string
-	encoding.Encoding
-}{
-	{"UTF-32", "\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
-	{"UTF-32", "\x00\x00\xfe\xff", utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)},
-	{"UTF-16", "\xff\xfe", unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)},
-	{"UTF-16", "\xfe\xff", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)},
+// Mark is the byte order mark, with which Windows editors begin a file.
+const Mark = "\ufeff"
+
+// ToUTF8 converts UTF-8, or UTF-16 with a byte order mark, to UTF-8 without the mark.
+func ToUTF8(b []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(transform.Chain(unicode.BOMOverride(transform.Nop), encoding.UTF8Validator), b)
+	if err != nil {
+		return nil, fmt.Errorf("invalid UTF-8 at %s; save it as UTF-8", PlaceOf(text, len(text)))
+	}
+
+	// The decoder of UTF-16 has no errors: what it cannot read becomes one of these characters.
+	if !utf8.Valid(b) && bytes.ContainsAny(text, "\x00\ufffd") {
+		return nil, errors.New("invalid UTF-16; save it as UTF-8")
+	}
+	return text, nil
 }
 
-// ToUTF8 converts text to UTF-8 without a byte order mark. Windows editors add
-// that mark, and some save UTF-16. UTF-16 and UTF-32 are accepted only with a byte order mark.
-func ToUTF8(b []byte) ([]byte, error) {
-	b = bytes.TrimPrefix(b, []byte("\ufeff"))
-	for _, wide := range wideEncodings {
-		if !bytes.HasPrefix(b, []byte(wide.bom)) {
-			continue
-		}
+// NewReader is ToUTF8 for a stream of records. It passes invalid UTF-8 on, so that only those records fail.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
 
-		// The decoder silently replaces invalid input, so detect corruption by encoding the result again.
-		text, _ := wide.NewDecoder().Bytes(b[len(wide.bom):])
-		if reencoded, _ := wide.NewEncoder().Bytes(text); !bytes.Equal(reencoded, b[len(wide.bom):]) {
-			return nil, fmt.Errorf("starts as %s but is corrupt or truncated; save it as UTF-8", wide.name)
-		}
-		return text, nil
+// TrimMark returns UTF-8 text without the byte order marks at its start. Unlike ToUTF8, it copies nothing.
+func TrimMark[T string | []byte](text T) T {
+	for len(text) >= len(Mark) && string(text[:len(Mark)]) == Mark {
+		text = text[len(Mark):]
 	}
-	if utf8.Valid(b) {
-		return b, nil
-	}
-
-	validLen := 0
-	for {
-		r, n := utf8.DecodeRune(b[validLen:])
-		if r == utf8.RuneError && n == 1 {
-			break
-		}
-		validLen += n
-	}
-	return nil, fmt.Errorf("invalid UTF-8 at %s (byte 0x%02x); save it as UTF-8", PlaceOf(b, validLen), b[validLen])
+	return text
 }
 
 // PlaceOf formats a byte offset in b as "line L, column C". Both start at 1, and columns count bytes.

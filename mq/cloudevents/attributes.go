@@ -31,7 +31,7 @@ func Binary(m *api.Message) (api.Headers, []byte) {
 
 	headers, data := Attributes(m), m.Bytes()
 	if contentTypeOf(headers) == "" && len(data) > 0 {
-		headers = append(headers, api.Header{Name: ContentType, Value: guessType(data)})
+		headers = append(headers, api.Header{Name: ContentType, Value: GuessType(data)})
 	}
 	return headers, data
 }

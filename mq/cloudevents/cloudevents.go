@@ -252,8 +252,8 @@ func contentTypeOf(h api.Headers) string {
 	return cmp.Or(attribute(h, dataContentType), header(h, ContentType))
 }
 
-// guessType returns a content type for a plain message that has none.
-func guessType(content []byte) string {
+// GuessType returns a content type for a plain message that has none.
+func GuessType(content []byte) string {
 	switch {
 	case isJSONValue(content):
 		return "application/json"

@@ -57,7 +57,7 @@ func SetHTTP(h http.Header, m *api.Message) {
 	case p.contentType == "" && IsEvent(m.Headers):
 		p.contentType = impliedContentType(m.Headers, m.Bytes())
 	case p.contentType == "":
-		p.contentType = guessType(m.Bytes())
+		p.contentType = GuessType(m.Bytes())
 	}
 	h["Content-Type"] = nil // keeps net/http from guessing one
 	if p.contentType != "" {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"nekoq/internal/textfile"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -29,7 +30,7 @@ var (
 // OfJSON converts an event in the JSON format, or a batch of them, to messages in binary mode. See
 // Complete for their keys and IDs.
 func OfJSON(body []byte, batch bool) ([]api.NewMessage, error) {
-	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
+	body = textfile.TrimMark(body)
 	if !batch {
 		m, err := parseJSONEvent(body)
 		return []api.NewMessage{m}, err
@@ -207,7 +208,7 @@ func JSON(m *api.Message) []byte {
 	}
 
 	if p.contentType == "" && !IsEvent(m.Headers) && len(data) > 0 {
-		p.contentType = guessType(data)
+		p.contentType = GuessType(data)
 	}
 	if p.contentType != "" {
 		fields[dataContentType] = quote(p.contentType)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"nekoq/internal/textfile"
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
@@ -30,7 +31,7 @@ func Sample(index int, sample []byte) (connector.Record, error) {
 	if len(sample) > api.MaxRecordBytes {
 		return connector.Record{}, errs.New(errs.InvalidArgument, "the sample has %d bytes, and the limit is %d", len(sample), api.MaxRecordBytes)
 	}
-	v, err := rawjson.Parse(bytes.TrimPrefix(sample, []byte("\uFEFF")))
+	v, err := rawjson.Parse(textfile.TrimMark([]byte(sample)))
 	if err != nil {
 		return connector.Record{}, errs.New(errs.InvalidArgument, "the sample is not valid JSON: %v", err)
 	}

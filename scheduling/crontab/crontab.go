@@ -69,7 +69,7 @@ func Parse(text string, o Options) ([]api.NamedSpec, []LeftOut, error) {
 
 	var firstErr error
 	lineNo := 0
-	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	for line := range strings.Lines(text) {
 		lineNo++
 		line = strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t")
 		err := p.parseLine(line, lineNo)

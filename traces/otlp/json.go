@@ -17,6 +17,8 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"nekoq/internal/textfile"
 )
 
 // transcode converts OTLP/JSON to protobuf, so that both encodings have one decoder and the same limits.
@@ -30,7 +32,7 @@ func transcode(signal Signal, body []byte) ([]byte, error) {
 	}
 
 	// The decoder limits the nesting to 10,000 levels.
-	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
+	body = textfile.TrimMark(body)
 	t := transcoder{in: jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))}
 	if err := t.message(root); err != nil {
 		return nil, malformed(err.Error())

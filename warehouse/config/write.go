@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"nekoq/internal/clusterversion"
+	"nekoq/internal/textfile"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -459,7 +459,7 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 		return s.writeOne(ctx, op)
 	}
 
-	op.SchemaBytes = []byte(strings.TrimPrefix(*req.Schema, "\ufeff"))
+	op.SchemaBytes = []byte(textfile.TrimMark(*req.Schema))
 	op.Schema = &api.Content{Type: api.JSON, Size: len(op.SchemaBytes), Hash: hashOf(api.JSON, op.SchemaBytes)}
 	if len(op.SchemaBytes) == 0 {
 		return s.writeOne(ctx, op)

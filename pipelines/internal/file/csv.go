@@ -7,6 +7,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"nekoq/internal/textfile"
 	"nekoq/pipelines/internal/rawjson"
 )
 
@@ -34,7 +35,7 @@ type table struct {
 // parseHeader reads the start of a file. It returns nil if the header is incomplete.
 func parseHeader(head []byte, delimiter string, final bool) (*table, error) {
 	t := &table{delimiter: []byte(delimiter)}
-	rest := bytes.TrimPrefix(head, []byte(byteOrderMark))
+	rest := textfile.TrimMark(head)
 
 	// Excel names the delimiter in a line of its own.
 	line, n := cutLine(rest)

@@ -47,14 +47,14 @@ func TestCSVRows(t *testing.T) {
 
 func TestUnreadableFilesNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"\xff\xfea\x00,\x00": "UTF-16",
-		"\x00a\x00,\x00b":    "UTF-16",
-		"na\xefve,b\n1,2\n":  "Windows-1252",
-		"a,b,a\n1,2,3\n":     `columns 1 and 3 are both named "a"`,
-		"a,b;c\n1,2;3\n":     "set delimiter",
-		"\"a,b\n1,2\n":       "not closed",
-		"PK\x03\x04":         "workbook",
-		"\x1f\x8b\x08":       "compressed",
+		"\xff\xfe\n\x00a\x00":    "not text in UTF-8",
+		"\x00a\x00,\x00b":        "not text in UTF-8",
+		"na\xefve,b\n1,2\n":      "Windows-1252",
+		"a,b,a\n1,2,3\n":         `columns 1 and 3 are both named "a"`,
+		"a,b;c\n1,2;3\n":         "set delimiter",
+		"\"a,b\n1,2\n":           "not closed",
+		"PK\x03\x04\x14\x00\x08": "unpack it",
+		"\x1f\x8b\x08\x00\x03":   "unpack it",
 	} {
 		f := newFixture(t, "a.csv", api.ModeCopy)
 		f.append("a.csv", text)

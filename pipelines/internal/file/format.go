@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"nekoq/internal/textfile"
 	"nekoq/pipelines/api"
 )
 
@@ -42,27 +43,16 @@ func formatOf(spec *api.FileSource, name string) format {
 	return formatLines
 }
 
-const byteOrderMark = "\uFEFF"
-
-// checkEncoding recognises files that are not UTF-8 text by their first bytes.
+// checkEncoding rejects a file that is not text in UTF-8, such as UTF-16 or an archive, by its first line. NUL bytes
+// around the text are padding, and a first line in another 8-bit encoding is only a bad record.
 func checkEncoding(head []byte) error {
-	has := func(offset int, magic string) bool {
-		return bytes.HasPrefix(head[min(offset, len(head)):], []byte(magic))
+	text := bytes.Trim(head, "\x00")
+	line, _ := cutLine(text)
+	if !utf8.Valid(line) {
+		line = text
 	}
-	starts := func(magic string) bool { return has(0, magic) }
-	alternates := func(zero, other int) bool { // as ASCII does in UTF-16
-		return len(head) >= 4 && head[zero] == 0 && head[zero+2] == 0 && head[other] != 0 && head[other+2] != 0
-	}
-
-	switch {
-	case starts("\xff\xfe"), starts("\xfe\xff"), alternates(0, 1), alternates(1, 0):
-		return errors.New("the file is encoded in UTF-16; save it as UTF-8")
-	case starts("\x1f\x8b"), starts("\x28\xb5\x2f\xfd"), starts("\xfd7zXZ"), starts("\x04\x22\x4d\x18"), starts("BZh") && has(4, "1AY&SY"):
-		return errors.New("the file is compressed, but not just with gzip; decompress or exclude it")
-	case has(257, "ustar\x00"), has(257, "ustar  \x00"):
-		return errors.New("the file is a tar archive; unpack or exclude it")
-	case starts("PK\x03\x04"), starts("\xd0\xcf\x11\xe0"):
-		return errors.New("the file is a workbook or a ZIP archive; save it as CSV in UTF-8")
+	if bytes.ContainsRune(line, 0) {
+		return errors.New("the file is not text in UTF-8, but has NUL bytes; save it as UTF-8, unpack it, or exclude it")
 	}
 	return nil
 }
@@ -148,7 +138,7 @@ func (e *entry) decode(f format) {
 	case !utf8.Valid(e.text):
 		e.err = errNotUTF8
 	case f == formatJSONL:
-		e.data = bytes.Trim(bytes.TrimPrefix(e.text, []byte(byteOrderMark)), " \t\r\n")
+		e.data = bytes.Trim(textfile.TrimMark(e.text), " \t\r\n")
 		if e.blank = len(e.data) == 0; !e.blank {
 			e.err = checkJSON(e.data)
 		}

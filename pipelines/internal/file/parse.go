@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"nekoq/internal/textfile"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 )
@@ -54,7 +55,7 @@ func (r *reader) start() (first cursor, err error) {
 		return first, nil
 	}
 
-	end := len(head) - len(bytes.TrimPrefix(head, []byte(byteOrderMark)))
+	end := len(head) - len(textfile.TrimMark(head))
 	if r.Format == formatCSV {
 		switch r.table, err = parseHeader(head, r.task.Spec.Source.File.Delimiter, atEnd && r.end == closed); {
 		case err != nil:

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -130,20 +129,10 @@ func (d *decoder) wrap(in *kgo.Record) connector.Record {
 	}
 	contentType := headerValue(in, cloudevents.ContentType)
 	if contentType == "" {
-		contentType = guessType(in.Value)
+		contentType = cloudevents.GuessType(in.Value)
 	}
 	id := fmt.Sprintf("%s-%d-%d", d.idPrefix, in.Partition, in.Offset)
 	return connector.NewKind(d.source, d.topic, contentType).Record(id, subject, in.Value, more...)
-}
-
-func guessType(value []byte) string {
-	switch {
-	case !utf8.Valid(value):
-		return "application/octet-stream"
-	case json.Valid(value):
-		return connector.JSONType
-	}
-	return "text/plain; charset=utf-8"
 }
 
 // appendHeader keeps a header of Kafka. It renames one that could be taken for an attribute.

@@ -5,7 +5,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"strings"
-	"unicode/utf8"
+
+	"nekoq/internal/textfile"
 )
 
 const (
@@ -16,6 +17,7 @@ const (
 
 // The errors of this package continue a sentence that begins with the name of a value.
 var (
+	errNotPEM    = errors.New("is not PEM: use the content of a UTF-8 file with its BEGIN and END lines, percent-encoded once if in a URL")
 	errTruncated = errors.New("is truncated: a BEGIN line has no matching END line; copy the whole file")
 	errDamaged   = errors.New("is damaged between its BEGIN and END lines; copy the file again")
 	errPrefixed  = errors.New("has other text in front of BEGIN on the same line; remove any quotes or comment signs")
@@ -23,7 +25,7 @@ var (
 )
 
 // lineBreaks undoes what editors, shells and JSON do to a file. A byte order mark also occurs inside concatenated files.
-var lineBreaks = strings.NewReplacer("\ufeff", "\n", "\r", "\n", `\r`, "\n", `\n`, "\n")
+var lineBreaks = strings.NewReplacer(textfile.Mark, "\n", "\r", "\n", `\r`, "\n", `\n`, "\n")
 
 // block is the text from a BEGIN line to its END line. It has either der or err.
 type block struct {
@@ -37,7 +39,7 @@ type block struct {
 func split(text string) ([]block, error) {
 	parts := strings.Split(lineBreaks.Replace(text), beginMarker)
 	if len(parts) == 1 {
-		return nil, explainNoPEM(text)
+		return nil, errNotPEM
 	}
 
 	var blocks []block
@@ -77,48 +79,6 @@ func isDER(data []byte) bool {
 	var value asn1.RawValue
 	_, err := asn1.Unmarshal(data, &value)
 	return err == nil && value.Tag == asn1.TagSequence
-}
-
-// explainNoPEM says what a text without a BEGIN line seems to be.
-func explainNoPEM(text string) error {
-	decoded, _ := decodeBase64(text)
-	looksLikePath := strings.ContainsAny(text, `./\`) && !strings.Contains(strings.TrimSpace(text), "\n")
-
-	switch {
-	case strings.Contains(text, "B\x00E\x00G\x00I\x00N"):
-		return errors.New("is in UTF-16: save the file as UTF-8")
-	case strings.Contains(string(decoded), beginMarker):
-		return errors.New("is encoded in base64 once more, as in a Kubernetes Secret: decode it with `base64 -d`")
-	case isDER(decoded), strings.Contains(text, endMarker):
-		return errors.New("lacks its BEGIN line: copy the whole file, with its first and last lines")
-	case !utf8.ValidString(text), strings.Contains(text, "\x00"):
-		return errors.New("is binary: convert it to PEM with `openssl x509`, `openssl pkey` or `openssl pkcs12`")
-	case strings.Contains(text, "BEGIN%20"), strings.Contains(text, "BEGIN+"):
-		return errors.New("is still URL-encoded: encode it only in a URL, only once, and with %20 for a space")
-	case looksLikePath:
-		return errors.New("cannot name a file: use the file's content, percent-encoded if in a URL")
-	}
-	return errors.New("is not PEM: use the content of a file that has BEGIN and END lines")
-}
-
-// explainOther says what a block is that was given in place of the wanted kind.
-func explainOther(b block, wanted string) error {
-	found, remedy := "another kind of PEM", "use the file that holds one"
-	switch {
-	case isKey(b):
-		found, remedy = "a private key", "check whether the certificate and the key are swapped"
-	case isCertificate(b):
-		found, remedy = "a certificate", "check whether the certificate and the key are swapped"
-	case strings.HasSuffix(b.label, "CERTIFICATE REQUEST"):
-		found, remedy = "a certificate request", "use the file that the CA has issued for it, or the key that it was made with"
-	case strings.HasSuffix(b.label, "PUBLIC KEY"):
-		found = "a public key"
-	case b.label == "PKCS7":
-		found, remedy = "PKCS #7", "convert it with `openssl pkcs7 -print_certs`"
-	case b.err != nil:
-		return b.err
-	}
-	return errors.New("holds " + found + ", but no " + wanted + ": " + remedy)
 }
 
 func isKey(b block) bool { return strings.HasSuffix(b.label, "PRIVATE KEY") }

@@ -34,8 +34,12 @@ func (t Text) blocks(kind string, isKind func(block) bool) ([]block, error) {
 	if err != nil {
 		return nil, t.fault(err)
 	}
-	if !slices.ContainsFunc(all, isKind) {
-		return nil, t.fault(explainOther(all[0], kind))
+
+	if first := all[0]; !slices.ContainsFunc(all, isKind) {
+		if first.err != nil {
+			return nil, t.fault(first.err)
+		}
+		return nil, t.fault(fmt.Errorf("holds %.40q, but no %s: use the file that holds one", first.label, kind))
 	}
 	return slices.DeleteFunc(all, func(b block) bool { return !isKind(b) }), nil
 }

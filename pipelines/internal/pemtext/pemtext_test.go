@@ -105,22 +105,22 @@ func TestEachFaultHasItsError(t *testing.T) {
 
 	for text, want := range map[string]string{
 		"5":                     "ca is not PEM",
-		"/etc/ssl/ca.pem":       "ca cannot name a file",
+		"/etc/ssl/ca.pem":       "ca is not PEM",
 		cert[:100]:              "ca is truncated",
 		cert[:15]:               "ca is truncated",
-		cert[1:]:                "ca lacks its BEGIN line",
-		body:                    "ca lacks its BEGIN line",
+		cert[1:]:                "ca is not PEM",
+		body:                    "ca is not PEM",
 		`"` + cert + `"`:        "remove any quotes",
-		key:                     "ca holds a private key, but no certificate",
-		url.PathEscape(cert):    "ca is still URL-encoded",
-		encode("PKCS7", nil):    "openssl pkcs7",
-		string(certificate.Raw): "ca is binary",
+		key:                     `PRIVATE KEY", but no certificate`,
+		url.PathEscape(cert):    "ca is not PEM",
+		encode("PKCS7", nil):    `ca holds "PKCS7"`,
+		string(certificate.Raw): "ca is not PEM",
 
 		strings.Replace(cert, lines[2], "", 1):               "ca is damaged",
 		strings.Replace(cert, lines[2], "...\n", 1):          "ca is damaged",
-		strings.Join(strings.Split(cert, ""), "\x00"):        "ca is in UTF-16",
-		base64.StdEncoding.EncodeToString([]byte(cert)):      "base64 -d",
-		encode("CERTIFICATE REQUEST", certificate.Raw):       "ca holds a certificate request",
+		strings.Join(strings.Split(cert, ""), "\x00"):        "ca is not PEM",
+		base64.StdEncoding.EncodeToString([]byte(cert)):      "ca is not PEM",
+		encode("CERTIFICATE REQUEST", certificate.Raw):       `ca holds "CERTIFICATE REQUEST"`,
 		encode("CERTIFICATE", certificate.RawTBSCertificate): "ca has an invalid certificate",
 	} {
 		_, err := Text{"ca", text}.Roots()
@@ -128,7 +128,7 @@ func TestEachFaultHasItsError(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		cert:     "swapped",
+		cert:     `key holds "CERTIFICATE"`,
 		key[:50]: "key is truncated",
 		otherKey: "key must be the key of the first certificate in cert",
 
@@ -136,7 +136,7 @@ func TestEachFaultHasItsError(t *testing.T) {
 		encode("PRIVATE KEY", make([]byte, maxKeyBytes+1)): "the limit is 5120",
 		encode("ENCRYPTED PRIVATE KEY", []byte("x")):       "key has a passphrase",
 		encode("OPENSSH PRIVATE KEY", []byte("x")):         "key is a key for SSH",
-		encode("PUBLIC KEY", []byte("x")):                  "key holds a public key",
+		encode("PUBLIC KEY", []byte("x")):                  `key holds "PUBLIC KEY"`,
 	} {
 		_, err := KeyPair(Text{"cert", cert}, Text{"key", text})
 		assert.ErrorContains(t, err, want)

@@ -27,7 +27,7 @@ func (b *Bytes) UnmarshalText(text []byte) error {
 }
 
 // PlainText converts content to its stored form: UTF-8 without a byte order mark. Windows editors add
-// that mark, and some save UTF-16. UTF-16 and UTF-32 are accepted only with a byte order mark.
+// that mark, and some save UTF-16. UTF-16 is accepted only with a byte order mark.
 func PlainText(b []byte) ([]byte, error) { return textfile.ToUTF8(b) }
 
 // PlaceOf formats a byte offset in b as "line L, column C". Both start at 1, and columns count bytes.

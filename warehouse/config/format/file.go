@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"nekoq/warehouse/config/api"
+	"nekoq/internal/textfile"
 )
 
 // MaxFileBytes limits a user's file, such as settings, jobs or an item's content. The largest content
@@ -35,20 +35,16 @@ func ReadFile(path string, limit int) ([]byte, error) {
 // FileText returns the text of a file as UTF-8 with line feeds, however it was saved. It is for
 // files that are parsed. Contents that are stored keep their line ends: see api.PlainText.
 func FileText(b []byte) ([]byte, error) {
-	// UTF-16 without a byte order mark is detected by its first character, which is ASCII in all formats.
-	switch {
-	case len(b) < 4:
-	case b[0] != 0 && b[1] == 0 && b[3] == 0:
-		b = append([]byte{0xff, 0xfe}, b...)
-	case b[0] == 0 && b[1] != 0 && b[2] == 0:
-		b = append([]byte{0xfe, 0xff}, b...)
-	}
-	b, err := api.PlainText(b)
+	b, err := textfile.ToUTF8(b)
 	if err != nil {
 		return nil, err
 	}
 
-	b = bytes.TrimLeft(b, "\ufeff")     // a file may have several byte order marks
+	if nul := bytes.IndexByte(b, 0); nul >= 0 {
+		return nil, fmt.Errorf("a NUL byte at %s; save it as UTF-8", textfile.PlaceOf(b, nul))
+	}
+
+	b = textfile.TrimMark(b)            // a tool may have added a second one
 	b = bytes.TrimSuffix(b, []byte{26}) // Ctrl-Z, which the copy command of Windows appends
 	if !bytes.Contains(b, []byte("\n")) {
 		return bytes.ReplaceAll(b, []byte("\r"), []byte("\n")), nil

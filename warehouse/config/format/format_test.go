@@ -1,7 +1,6 @@
 package format
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"runtime"
@@ -9,7 +8,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
 
@@ -97,26 +95,6 @@ func TestErrorsReportThePosition(t *testing.T) {
 	}
 }
 
-func TestTextIsPlainUTF8(t *testing.T) {
-	const text = "a: ä😀\r\n"
-	wide := utf16.Encode([]rune("\ufeff" + text))
-	var little, big []byte
-	for _, u := range wide {
-		little, big = append(little, byte(u), byte(u>>8)), append(big, byte(u>>8), byte(u))
-	}
-	var widest []byte
-	for _, r := range "\ufeff" + text {
-		widest = binary.LittleEndian.AppendUint32(widest, uint32(r))
-	}
-	for name, b := range map[string][]byte{"plain": []byte(text), "marked": []byte("\ufeff" + text), "little": little, "big": big, "UTF-32": widest} {
-		got, err := api.PlainText(b)
-		require.NoError(t, err, name)
-		require.Equal(t, text, string(got), name)
-	}
-	_, err := api.PlainText([]byte("a=1\nb=gr\xfc\xdfe\n"))
-	require.ErrorContains(t, err, "line 2, column 5 (byte 0xfc); save it as UTF-8")
-}
-
 // In every format, parsing takes linear time and memory: ten times the keys cost about ten times as much,
 // where a quadratic parser would need a hundred times.
 func TestCostIsLinear(t *testing.T) {
@@ -160,4 +138,9 @@ func processorTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // never fails
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+func TestFileTextRejectsUnmarkedUTF16(t *testing.T) {
+	_, err := FileText([]byte("a\x00=\x001\x00"))
+	require.EqualError(t, err, "a NUL byte at line 1, column 2; save it as UTF-8")
 }

@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"nekoq/internal/textfile"
 )
 
 const (
@@ -62,7 +64,7 @@ func longestTagDirective(b []byte) (longest int, err error) {
 
 	distinct := map[string]bool{} // each document of a stream repeats its directives
 	for line := range bytes.FieldsFuncSeq(b, func(r rune) bool { return strings.ContainsRune(yamlBreaks, r) }) {
-		if !bytes.HasPrefix(bytes.TrimLeft(line, "\ufeff"), []byte("%TAG")) {
+		if !bytes.HasPrefix(textfile.TrimMark(line), []byte("%TAG")) {
 			continue
 		}
 		distinct[string(line)] = true

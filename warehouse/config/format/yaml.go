@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
@@ -28,7 +29,7 @@ func parseYAML(b []byte, mem budget) (any, error) {
 // readYAML reserves the memory for a text and calls parse, and again with surrogate pairs joined if that fails.
 func readYAML[T any](b []byte, mem budget, parse func([]byte) (T, error)) (v T, err error) {
 	// The library also accepts UTF-16, which admitYAML cannot measure.
-	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
+	if !utf8.Valid(b) {
 		if b, err = api.PlainText(b); err != nil {
 			return v, err
 		}

@@ -4,6 +4,7 @@ package credfile
 import (
 	"bytes"
 
+	"nekoq/internal/textfile"
 	"nekoq/warehouse/config/format"
 )
 
@@ -23,7 +24,7 @@ func Read(path string) ([]byte, error) {
 
 	var lines []byte
 	for line := range bytes.FieldsFuncSeq(content, func(r rune) bool { return r == '\r' || r == '\n' }) {
-		lines = append(append(lines, bytes.Trim(line, "\ufeff \t")...), '\n')
+		lines = append(append(lines, bytes.TrimSpace(textfile.TrimMark(line))...), '\n')
 	}
 	return lines, nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/textfile"
 	"nekoq/services/errs"
 )
 
@@ -120,12 +121,13 @@ func read(f *os.File) (*Policy, error) {
 
 // Parse decodes and validates the text of agent.toml.
 func Parse(text []byte) (*Policy, error) {
-	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) {
-		return nil, errors.New("the file is encoded as UTF-16; save it as UTF-8")
+	text, err := textfile.ToUTF8(text)
+	if err != nil {
+		return nil, err
 	}
 
 	p := Default()
-	err := toml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff")))).DisallowUnknownFields().Decode(p)
+	err = toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(p)
 	if unknown, ok := errors.AsType[*toml.StrictMissingError](err); ok {
 		line, _ := unknown.Errors[0].Position()
 		return nil, fmt.Errorf("line %d: unknown key %s; the keys are address, ca_file, endpoints, machine_id_file and max_commands, "+

@@ -94,7 +94,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		"max_commands = 0":                                "1 to 256",
 		"ca_file = 'ca.pem'":                              "absolute path",
 		"\n[apps":                                         "line 2",
-		"\xff\xfe[\x00":                                   "UTF-16",
+		"\xff\xfe[\x00a":                                  "UTF-16",
 	} {
 		_, err := policy.Parse([]byte(text))
 		assert.ErrorContains(t, err, want, text)

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/pcommon"
 	"go.opentelemetry.io/collector/pdata/plog"
 
+	"nekoq/internal/textfile"
 	"nekoq/traces/otlp"
 )
 
@@ -38,7 +39,7 @@ func fillRecord(record plog.LogRecord, line string, now time.Time) {
 	record.SetObservedTimestamp(timestamp(now))
 	record.Attributes().PutStr("log.iostream", "combined") // stdout and stderr share a file, which keeps their order
 
-	line = strings.TrimLeft(line, "\uFEFF \t")
+	line = strings.TrimLeft(textfile.TrimMark(line), " \t")
 	if strings.Contains(line, "\x1b[") {
 		line = colours.ReplaceAllString(line, "")
 	}

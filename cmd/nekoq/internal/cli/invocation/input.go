@@ -8,7 +8,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/mattn/go-isatty"
 	"golang.org/x/term"
 
 	"nekoq/services/errs"
@@ -98,7 +97,7 @@ func (s *State) ReadPassword(prompt string) (string, error) {
 // IsInteractive reports whether a person runs the command. Terminal alone is also true for output to /dev/null.
 func (s *State) IsInteractive() bool {
 	f, isFile := s.Stdin.(*os.File)
-	return s.Terminal && (!isFile || isatty.IsTerminal(f.Fd()))
+	return s.Terminal && (!isFile || term.IsTerminal(int(f.Fd())))
 }
 
 func (s *State) readHiddenLine(prompt string) (string, error) {

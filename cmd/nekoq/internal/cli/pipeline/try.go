@@ -13,13 +13,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/filevalue"
+	"nekoq/internal/textfile"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connect"
 	"nekoq/pipelines/connector"
@@ -259,7 +258,7 @@ type line struct {
 
 // readLines sends the lines of r, which is UTF-8, or UTF-16 with a byte order mark.
 func readLines(ctx context.Context, r io.Reader, lines chan<- line) error {
-	in := bufio.NewReaderSize(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), 64<<10)
+	in := bufio.NewReaderSize(textfile.NewReader(r), 64<<10)
 	for l := (line{number: 1}); ; {
 		part, err := in.ReadSlice('\n')
 		if l.tooLong = l.tooLong || len(l.text)+len(part) > maxLineBytes; !l.tooLong {

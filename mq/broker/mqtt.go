@@ -12,7 +12,7 @@ import (
 	"nekoq/mq/broker/internal/capture"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
-	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/mqttimport"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/mqttlink"
 )
@@ -46,9 +46,8 @@ func (l mqttLink) Resend(stream string, m *nats.Msg) error {
 
 func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.AttachMQTT(listener) }
 
-
-func (p *parts) newMQTTImporter(ctx context.Context) *legacymqtt.Importer {
-	return legacymqtt.New(legacymqtt.Deps{
+func (p *parts) newMQTTImporter(ctx context.Context) *mqttimport.Importer {
+	return mqttimport.New(mqttimport.Deps{
 		Ctx: ctx, Service: p.deps.Service, Clock: p.deps.Clock, Log: p.deps.Logger,
 		HasListener: p.deps.MQTT.Listen != "" && !p.deps.InProcess, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
 		Current: p.serverForImport,
@@ -59,12 +58,12 @@ func (p *parts) newMQTTImporter(ctx context.Context) *legacymqtt.Importer {
 }
 
 // serverForImport returns nil while no server runs.
-func (p *parts) serverForImport() *legacymqtt.Server {
+func (p *parts) serverForImport() *mqttimport.Server {
 	b := p.running.CurrentBridge()
 	if b == nil {
 		return nil
 	}
-	return &legacymqtt.Server{
+	return &mqttimport.Server{
 		Server: b.Server, JetStream: b.JetStream, Ctx: b.Context(), Importer: p.mqttImport,
 		IsMoving: func() bool { return embedded.IsAnnounced(b.Server, embedded.MovingMQTT) },
 	}

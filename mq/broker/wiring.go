@@ -19,7 +19,7 @@ import (
 	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/inbox"
-	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/mqttimport"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
@@ -47,7 +47,7 @@ type parts struct {
 	expiry     *custody.ExpiryGuard
 	clockWatch *custody.ClockWatch
 	backup     *custody.Backup
-	mqttImport *legacymqtt.Importer
+	mqttImport *mqttimport.Importer
 	encoder    *protocol.TopicEncoder
 }
 

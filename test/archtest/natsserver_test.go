@@ -18,7 +18,7 @@ import (
 // mayKnowNATSInternals reports whether a package may depend on the internals of nats-server. The hooks into its
 // MQTT are the one exception to the single package.
 func mayKnowNATSInternals(pkg string) bool {
-	return pkg == "internal/natsserver" || pkg == "mq/broker/internal/legacymqtt"
+	return pkg == "internal/natsserver" || pkg == "mq/broker/internal/mqttimport"
 }
 
 // An upgrade of nats-server can break its internals without a compiler error, so one package holds and tests them.

@@ -20,7 +20,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/embedded"
-	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/mqttimport"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -147,7 +147,7 @@ func (m *Mover) moveFrom(from *nats.Conn) (unmoved int) {
 	m.deps.Unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(parkedFiles(m.deps.Parking.store)) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
-		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
+		if !slices.ContainsFunc(infos, mqttimport.IsStream) {
 			m.announcements.End(embedded.MovingMQTT)
 		}
 

@@ -14,7 +14,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/resume"
-	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/mqttimport"
 )
 
 // resumeSequence returns the last sequence of a stream after a loss. Readers keep sequences as their positions, so
@@ -26,7 +26,7 @@ func resumeSequence(last uint64, saved, now time.Time) (_ uint64, ok bool) {
 // issuesSequences reports whether a stream numbers new messages for its clients. A mirror takes the sequences of
 // its origin. MQTT's streams are the server's own, and are read until their last sequence arrives.
 func issuesSequences(name string, isMirror, isSealed bool) bool {
-	return !isMirror && !isSealed && !legacymqtt.IsStreamName(name)
+	return !isMirror && !isSealed && !mqttimport.IsStreamName(name)
 }
 
 // mirrors holds the configurations of mirrors by name.

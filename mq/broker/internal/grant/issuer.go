@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/mqttimport"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -249,7 +249,7 @@ func (r *subjectRules) addTopic(name string, topic *topology.Topic) {
 	subjects := topic.Subjects(name)
 	var mqttSubjects []string
 	for _, subject := range subjects {
-		mqttSubjects = append(mqttSubjects, legacymqtt.MessagesPrefix+subject)
+		mqttSubjects = append(mqttSubjects, mqttimport.MessagesPrefix+subject)
 	}
 
 	write := r.may(auth.Write, "topic", name)

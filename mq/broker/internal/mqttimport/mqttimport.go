@@ -1,6 +1,6 @@
-// Package legacymqtt imports the MQTT sessions, retained messages and undelivered publishes that nats-server has
+// Package mqttimport imports the MQTT sessions, retained messages and undelivered publishes that nats-server has
 // stored in streams. It served MQTT below clusterversion.MQTT, so such streams come with old data directories and backups.
-package legacymqtt
+package mqttimport
 
 import (
 	"context"

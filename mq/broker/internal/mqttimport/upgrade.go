@@ -1,4 +1,4 @@
-package legacymqtt
+package mqttimport
 
 import (
 	"cmp"

@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -22,53 +21,23 @@ import (
 	"nekoq/test/release"
 )
 
+// Every operation is sent to an upgraded node of a cluster whose other nodes run the release. Each write is
+// repeated once per field, so new operations and fields are covered automatically.
 func TestEveryOperationBesideTheRelease(t *testing.T) {
 	t.Parallel()
-	testEveryOperation(t, release.Commit, "new", "old")
-}
-
-func TestEveryOperationBesideVersion5(t *testing.T) {
-	t.Parallel()
-	testEveryOperation(t, release.Version5Commit, "new", "old")
-}
-
-func TestEveryOperationBesideVersion4(t *testing.T) {
-	t.Parallel()
-	testEveryOperation(t, release.Version4Commit, "new", "old")
-}
-
-func TestEveryOperationBesideVersion3(t *testing.T) {
-	t.Parallel()
-	testEveryOperation(t, release.Version3Commit, "new", "old")
-}
-
-// Each cluster takes long, so the oldest releases get only one kind of leader.
-func TestEveryOperationBesideVersion2(t *testing.T) {
-	t.Parallel()
-	testEveryOperation(t, release.Version2Commit, "old")
-}
-
-func TestEveryOperationBesideVersion1(t *testing.T) {
-	t.Parallel()
-	testEveryOperation(t, release.Version1Commit, "new")
-}
-
-// Every operation is sent to an upgraded node of a cluster whose other nodes run a release. Each write is
-// repeated once per field, so new operations and fields are covered automatically.
-func testEveryOperation(t *testing.T, commit string, leaders ...string) {
 	operations := declaredOperations(t)
 	slices.SortFunc(operations, func(a, b *operation.Operation) int { return strings.Compare(a.Name, b.Name) })
 
-	for _, leader := range leaders {
+	for index, leader := range []string{"new", "old"} {
 		t.Run(leader+" leader", func(t *testing.T) {
 			t.Parallel()
-			m := startMixed(t, commit, map[string]int{"new": 0, "old": 1}[leader], operations)
+			m := startMixed(t, index, operations)
 			for _, o := range operations {
 				m.send(o)
 			}
 
 			m.RequireEqualHashes()
-			require.Equal(t, strconv.Itoa(clusterVersionOf[commit]), m.clusterVersion())
+			require.Equal(t, clusterVersionOf[release.Commit], m.clusterVersion())
 			t.Logf("%d operations, %d writes", len(operations), m.x.sent)
 		})
 	}
@@ -80,7 +49,6 @@ type mixed struct {
 	x          *inflater
 	leader     *process.Nekoq
 	operations map[string]*operation.Operation
-	hasMQTT    bool // in the replicated state
 
 	// plan is in testdata/mixed_samples.json, beside the values.
 	plan struct {
@@ -92,21 +60,16 @@ type mixed struct {
 	}
 }
 
-func startMixed(t *testing.T, commit string, leader int, operations []*operation.Operation) *mixed {
-	settings := process.StableLeader("auth.self_registration=true", "backup.dir="+t.TempDir())
-	hasMQTT := clusterVersionOf[commit] >= 4
-	if hasMQTT {
-		settings = append(settings, process.WithMQTT)
-	}
-
+func startMixed(t *testing.T, leader int, operations []*operation.Operation) *mixed {
+	settings := process.StableLeader("auth.self_registration=true", "backup.dir="+t.TempDir(), process.WithMQTT)
 	c := prepareCluster(t, 3, settings...)
 	for _, n := range c.Nodes {
-		n.UseBinary(binaryOf(t, commit))
+		n.UseBinary(binaryOf(t, release.Commit))
 	}
 	c.Start()
 	c.upgrade(c.Nodes[0])
 
-	m := &mixed{cluster: c, leader: c.Nodes[leader], operations: map[string]*operation.Operation{}, hasMQTT: hasMQTT}
+	m := &mixed{cluster: c, leader: c.Nodes[leader], operations: map[string]*operation.Operation{}}
 	m.x = newInflater(t, c.Nodes[0], "samples.json", "mixed_samples.json")
 	require.NoError(t, json.Unmarshal([]byte(readFile(t, "testdata/mixed_samples.json")), &m.plan))
 	for _, o := range operations {
@@ -146,7 +109,7 @@ func (m *mixed) send(o *operation.Operation) {
 
 // write sends a request after those that create what it names. If these need the upgrade, so does the request.
 func (m *mixed) write(o *operation.Operation, request any) (errs.Code, string) {
-	if m.hasMQTT && strings.HasPrefix(o.Name, "mq.mqtt_") {
+	if strings.HasPrefix(o.Name, "mq.mqtt_") {
 		m.createMQTTFixtures()
 	}
 

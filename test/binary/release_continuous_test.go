@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/client"
 	backupapi "nekoq/services/backup/api"
 	"nekoq/services/peer/trust"
@@ -51,10 +53,55 @@ func testContinuousBackup(t *testing.T, commit string) {
 	}
 	s.checkRestore(t, n, restore)
 
-	s.upgradeNode(c, n)
+	before := s.run(t, n, "read.txt")
+	c.upgrade(n)
+	if !s.isSupported() {
+		f.upgrade()
+	}
+	s.requireSameData(t, n, before)
 	c.awaitClusterVersion(state.MaxClusterVersion)
 	c.write(n, "PUT", "/v1/warehouse/kv/app/upgraded", "logged by the current build")
 	s.checkRestore(t, n, restore)
+}
+
+// The current build extracts from the backups of 0.6.0, follows them as a standby, and takes over.
+func TestExtractAndPromotionOfVersion5(t *testing.T) {
+	t.Parallel()
+	url := "file://" + t.TempDir()
+	c, s := startRelease(t, release.Version5Commit, 1, "backup.url="+url)
+	n := c.Nodes[0]
+	key := filepath.Join(n.Dir, trust.Folder, "cluster.key")
+	f := startFleet(c, s)
+	c.awaitContinuousBackup(t)
+
+	site := prepareCluster(t, 1, s.settings()...)
+	standbyDir := site.Nodes[0].Dir
+	standby, err := process.Start(site.Dir, "standby", nil, bin, "standby", "follow", url, "--key", key, "--data-dir", standbyDir)
+	require.NoError(t, err)
+	t.Cleanup(standby.Kill)
+
+	s.fill(t, n)
+	f.requireWork(n, "released")
+	c.write(n, "PUT", "/v1/warehouse/kv/extracted/a", "a value")
+	c.write(n, "PUT", "/v1/mq/queues/extracted", "{}")
+	c.write(n, "POST", "/v1/mq/queues/extracted/messages", `{"messages":[{"text":"a message"}]}`)
+	c.awaitContinuousBackup(t)
+
+	other := startCluster(t, 0)
+	other.MustNekoq("backup", "extract", url, "--key", key, "--keys", "extracted/", "--queue", "extracted")
+	require.Contains(t, other.MustNekoq("kv", "get", "extracted/a"), "a value")
+	require.Contains(t, other.MustNekoq("mq", "peek", "extracted"), "a message")
+
+	before := s.run(t, n, "read.txt")
+	f.nekoq(n, "cluster", "handover")
+	site.Found("promote")
+	promoted := site.Nodes[0]
+	promoted.Token = n.Token
+
+	site.awaitClusterVersion(state.MaxClusterVersion)
+	s.cli, s.restored = bin, true
+	s.requireSameData(t, promoted, before, changedByRestore...)
+	s.use(t, promoted)
 }
 
 // awaitContinuousBackup waits until the backup reaches the present without a gap.

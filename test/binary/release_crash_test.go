@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
 	"nekoq/services/testkit/process"
 	"nekoq/test/harness"
@@ -65,10 +66,13 @@ func testCrashedCluster(t *testing.T, commit string) {
 
 	startAll(t, bin, first, flushed)
 	f.upgrade()
+	withoutThird := *s
+	withoutThird.restored = true // what backups lack, such as traces, is not replicated either
 	for _, n := range []*process.Nekoq{first, flushed} {
-		s.requireSameData(t, n, before)
+		withoutThird.requireSameData(t, n, before)
 		requireLastWrite(t, n)
 	}
+	require.GreaterOrEqual(t, c.clusterVersion(), clusterversion.Floor)
 
 	startAll(t, bin, third)
 	c.awaitClusterVersion(state.MaxClusterVersion)

@@ -14,23 +14,9 @@ import (
 	"nekoq/test/release"
 )
 
+// An older CLI leaves the fields that it does not know out of an export. Applying that export must keep them.
 func TestExportWithTheCLIOfTheRelease(t *testing.T) {
 	t.Parallel()
-	testExportWithOlderCLI(t, release.Commit)
-}
-
-func TestExportWithTheCLIOfVersion5(t *testing.T) {
-	t.Parallel()
-	testExportWithOlderCLI(t, release.Version5Commit)
-}
-
-func TestExportWithTheCLIOfVersion4(t *testing.T) {
-	t.Parallel()
-	testExportWithOlderCLI(t, release.Version4Commit)
-}
-
-// An older CLI leaves the fields that it does not know out of an export. Applying that export must keep them.
-func testExportWithOlderCLI(t *testing.T, commit string) {
 	c := prepareCluster(t, 1)
 	c.startWith(bin)
 	n := c.Leader()
@@ -48,7 +34,7 @@ func testExportWithOlderCLI(t *testing.T, commit string) {
 		require.Contains(t, before, strconv.Quote(field))
 	}
 
-	older := binaryOf(t, commit)
+	older := binaryOf(t, release.Commit)
 	exported, err := cliCommand(t, older, n, "export", "virtual_hosts", "queues", "apps", "pipelines").Output()
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "export.yaml")

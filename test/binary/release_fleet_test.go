@@ -116,12 +116,18 @@ func (f *fleet) start(binary, label string) {
 	wait.For(f.c.T, "the agent connects", func() bool { return strings.Contains(f.running[0].Logs(), "connected to the cluster") })
 }
 
-// upgrade restarts the agent and the runtime with the current build.
+// upgrade restarts the agent and the runtime with the current build. The command line and the parent stay at
+// their release if that is supported.
 func (f *fleet) upgrade() {
+	f.s.cli = f.s.supportedCLI()
 	if f.isEmpty() {
 		return
 	}
 
+	if !f.s.isSupported() {
+		f.parent.Terminate()
+		startAll(f.c.T, bin, f.parent)
+	}
 	for _, p := range f.running {
 		p.Terminate()
 	}

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,10 +52,8 @@ func testJobOptions(t *testing.T, commit string, value bool) {
 		}
 	}
 
-	// The current CLI exports from the release, and applies to it.
 	original := jobFileOf(t, jobsWithoutOptions)
 	run(s.cli, "job", "apply", "-f", original)
-	run(bin, "job", "apply", "-f", jobFileOf(t, run(bin, "job", "export")))
 
 	c.upgrade(n)
 	c.awaitClusterVersion(state.MaxClusterVersion)
@@ -75,13 +72,12 @@ func testJobOptions(t *testing.T, commit string, value bool) {
 	}
 	requireOptions(value, "1")
 
-	// The release's CLI does not know the fields, and so keeps them.
+	// The original file lacks the fields, and so keeps them.
 	other := strconv.FormatBool(!value)
 	run(bin, "apply", "-f", jobFileOf(t, `jobs:
 - {name: report, concurrency: queue, misfire: {policy: skip, apply_to_waiting: `+other+`}, target: {worker: {queue: nobody}}}
 - {name: reload, target: {hosts: {all: true, command: reload, bound_to_run: `+other+`}}}`))
-	run(s.cli, "job", "apply", "-f", jobFileOf(t, run(s.cli, "job", "export")))
-	run(s.cli, "apply", "-f", original)
+	run(bin, "apply", "-f", original)
 	requireOptions(!value, "2")
 
 	// The first version lacks the fields, but had their values.
@@ -94,31 +90,4 @@ func testJobOptions(t *testing.T, commit string, value bool) {
 	run(bin, "job", "delete", "reload")
 	run(bin, "apply", "-f", exported)
 	requireOptions(value, "1")
-}
-
-func TestJobsInAClusterWithANodeOfVersion5(t *testing.T) {
-	t.Parallel()
-	c, _ := startRelease(t, release.Version5Commit, 3)
-	upgraded, old := c.Nodes[0], c.Nodes[2]
-	c.upgrade(upgraded)
-	c.moveLeadership(upgraded)
-	apply := func(text string) (string, error) { return runCLI(t, bin, upgraded, "apply", "-f", jobFileOf(t, text)) }
-
-	// A new queue cannot keep its runs yet.
-	out, err := apply(jobsWithoutOptions)
-	require.NoError(t, err, out)
-	require.Contains(t, out, "busy worker")
-	out, err = apply(strings.ReplaceAll(jobsWithoutOptions, "policy: skip", "policy: skip, apply_to_waiting: true"))
-	require.NoError(t, err, out)
-	out, err = apply(strings.ReplaceAll(jobsWithoutOptions, "policy: skip", "policy: skip, apply_to_waiting: false"))
-	require.Error(t, err, out)
-	require.Contains(t, out, "cluster version 6 is required for misfire.apply_to_waiting")
-
-	// What the upgraded node returns can be written back through a node that does not know the new fields.
-	c.write(upgraded, "PUT", "/v1/pipelines/copy", `{"source":{"queue":"in"},"sink":{"topic":"out"}}`)
-	exported, err := cliCommand(t, bin, upgraded, "export", "jobs", "pipelines").Output()
-	require.NoError(t, err)
-	out, err = runCLI(t, bin, old, "apply", "-f", jobFileOf(t, string(exported)))
-	require.NoError(t, err, out)
-	c.RequireEqualHashes()
 }

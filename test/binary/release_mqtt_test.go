@@ -77,6 +77,85 @@ func TestMQTTOfVersion3(t *testing.T) {
 	require.Empty(t, c.queues().drain("orders", 0))
 }
 
+// All nodes stop for the upgrade, and one fails between the rise of the version and the end of the import.
+func TestMQTTInAClusterOfVersion3(t *testing.T) {
+	t.Parallel()
+	c := startMQTTVersion3(t, 3)
+	first, last := c.Nodes[0], c.Nodes[2]
+	s := fillMQTT(c, first)
+
+	// The last subscription is younger than a message that the stream keeps, and has acknowledged nothing.
+	writer := s.connect(t, last, "root", "reporter")
+	keeper := s.connect(t, first, "root", "keeper")
+	keeper.subscribe(1, "news")
+	keeper.disconnect()
+	writer.publish(mqtt.Message{Topic: "news", Payload: "before", QoS: 1})
+	reader := s.connect(t, first, "root", "reader")
+	reader.subscribe(1, "news")
+	writer.publish(mqtt.Message{Topic: "news", Payload: "after", QoS: 1})
+	reader.expect(mqtt.Publish)
+	reader.disconnect()
+
+	for _, n := range c.Nodes {
+		n.Terminate()
+	}
+	startAll(t, bin, c.Nodes...)
+	c.Nodes[1].Kill()
+	s.connect(t, last, "root", "reader").requireNext("news=after qos=1")
+	c.Restart(c.Nodes[1])
+
+	s.use(c, first)
+	c.RequireEqualHashes()
+}
+
+// The subscriptions, backlogs and names of 0.5.0 keep their meaning.
+func TestMQTTOfVersion4(t *testing.T) {
+	t.Parallel()
+	c := prepareMQTTCluster(t, 0)
+	c.startWith(binaryOf(t, release.Version4Commit))
+	n := c.Nodes[0]
+	setRules := func(rule string) { c.write(n, "PUT", "/v1/auth/roles/ann", `{"rules":["`+rule+`"]}`) }
+	setRules("allow read topic/orders")
+	c.write(n, "PUT", "/v1/mq/topics/orders", `{"level":"at_most_once"}`)
+	c.write(n, "PUT", "/v1/auth/users/ann", `{"roles":["ann"]}`)
+	_, created := harness.Call(t, n, "POST", "/v1/auth/tokens", `{"user":"ann"}`)
+
+	ann := mqtt.Options{ID: "ann", Resume: true, Password: jsonField(t, created, "token")}
+	panel, sender := mqtt.Options{ID: "panel", Resume: true, Password: n.Token}, mqtt.Options{ID: "sender", Password: n.Token}
+	for filter, options := range map[string]mqtt.Options{"orders/#": ann, "door": panel} {
+		d := connectDevice(t, n, options)
+		d.subscribe(1, filter)
+		d.disconnect()
+	}
+	old := mqtt.Message{Topic: "door", Payload: "old", QoS: 1}
+	connectDevice(t, n, sender).publish(old, old, old)
+	c.upgrade(n)
+	writer := connectDevice(t, n, sender)
+
+	// A subscription without recorded rules stores every message, and the delivery checks the permission.
+	setRules("allow read key/other")
+	writer.publish(mqtt.Message{Topic: "orders/1", Payload: "meanwhile", QoS: 1})
+	setRules("allow read topic/orders")
+	connectDevice(t, n, ann).requireNext("orders/1=meanwhile qos=1")
+
+	// A message with QoS 0 waits for a backlog that has no positions.
+	panel.Version, panel.Properties = 5, mqtt.Properties{{ID: mqtt.ReceiveMaximum, Number: 1}}
+	slow := connectDevice(t, n, panel)
+	writer.subscribe(0, "door")
+	require.NoError(t, writer.Publish(0, mqtt.Message{Topic: "door", Payload: "new"}))
+	writer.requireNext("door=new qos=0")
+	slow.requireNext("door=old qos=1", "door=old qos=1", "door=old qos=1", "door=new qos=0")
+
+	// A percent sign in a topic is not escaped in its subject.
+	conn := connectNATS(t, n, n.NATS)
+	subject, err := conn.SubscribeSync("u.a%20b")
+	require.NoError(t, err)
+	require.NoError(t, conn.Flush())
+	require.NoError(t, writer.Publish(0, mqtt.Message{Topic: "u/a%20b"}))
+	_, err = subject.NextMsg(wait.Timeout)
+	require.NoError(t, err)
+}
+
 func (c *cluster) queues() *queues { return &queues{c, c.T, c.Client.MQ()} }
 
 func (s *storedMQTT) connect(t *testing.T, n *process.Nekoq, user, id string) *device {
@@ -107,6 +186,7 @@ func fillMQTT(c *cluster, n *process.Nekoq) *storedMQTT {
 		writer.publish(mqtt.Message{Topic: topic, Payload: "replaced", QoS: 1, Retain: true}, mqtt.Message{Topic: topic, Payload: "on", QoS: 1, Retain: true})
 	}
 	writer.publish(mqtt.Message{Topic: "odd/deleted", QoS: 1, Retain: true})
+	writer.publish(mqtt.Message{Topic: "spBv1.0/plant/NBIRTH/edge", Payload: "its certificate is not imported", QoS: 1})
 
 	for _, payload := range numbers(2) {
 		writer.publish(mqtt.Message{Topic: "narrow", Payload: payload, QoS: 1})

@@ -2,7 +2,6 @@ package binary_test
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,36 +11,16 @@ import (
 	"nekoq/services/state"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
-	mqtt "nekoq/test/mqttclient"
 	"nekoq/test/release"
 )
 
+// The current build writes to every service before the upgrade is finalized, and the release continues with it.
 func TestReturnToTheRelease(t *testing.T) {
 	t.Parallel()
-	testReturn(t, release.Commit)
-}
-
-func TestReturnToVersion5(t *testing.T) {
-	t.Parallel()
-	testReturn(t, release.Version5Commit)
-}
-
-func TestReturnToVersion4(t *testing.T) {
-	t.Parallel()
-	testReturn(t, release.Version4Commit)
-}
-
-func TestReturnToVersion3(t *testing.T) {
-	t.Parallel()
-	testReturn(t, release.Version3Commit)
-}
-
-// The current build writes to every service before the upgrade is finalized, and the release continues with it.
-func testReturn(t *testing.T, commit string) {
 	for _, nodes := range []int{0, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			c, s := startRelease(t, commit, nodes)
+			c, s := startRelease(t, release.Commit, nodes)
 			first := c.Nodes[0]
 			f := startFleet(c, s)
 			s.run(t, first, "fill.txt")
@@ -56,7 +35,7 @@ func testReturn(t *testing.T, commit string) {
 
 			for _, n := range c.Nodes {
 				current := s.run(t, n, "read.txt")
-				c.downgrade(n, commit)
+				c.downgrade(n)
 				requireSameResponses(t, n, s.run(t, n, "read.txt"), current)
 			}
 			f.requireWork(first, "returned")
@@ -73,26 +52,6 @@ func testReturn(t *testing.T, commit string) {
 			c.RequireEqualHashes()
 		})
 	}
-}
-
-// MQTT's sessions stay in the release's streams until the upgrade is finalized.
-func TestReturnToVersion3WithMQTT(t *testing.T) {
-	t.Parallel()
-	c := startMQTTVersion3(t, 0)
-	n := c.Nodes[0]
-	c.upgradeWithoutFinalizing(3)
-	s := fillMQTT(c, n)
-
-	c.downgrade(n, release.Version3Commit)
-	late := s.connect(t, n, "bob", "late")
-	require.True(t, late.isResumed)
-	late.expect(mqtt.Publish)
-	late.disconnect()
-
-	c.upgradeWithoutFinalizing(3)
-	c.finalize(3)
-	c.awaitMQTTStreams(n, "$MQTT_msgs")
-	s.use(c, n)
 }
 
 // upgradeRaises reports whether the current build has a newer cluster version than the given one.
@@ -113,19 +72,16 @@ func (c *cluster) upgradeWithoutFinalizing(fromVersion int) {
 		c.awaitMessage("nekoq cluster finalize", "cluster", "status")
 		c.awaitMessage("is not finalized", "cluster", "attention")
 	}
-	if fromVersion < 4 {
-		c.awaitMessage("nekoq cluster finalize", "mq", "vhosts", "create", "new")
-	}
 }
 
-func (c *cluster) downgrade(n *process.Nekoq, commit string) {
+func (c *cluster) downgrade(n *process.Nekoq) {
 	n.Terminate()
-	n.UseBinary(binaryOf(c.T, commit))
+	n.UseBinary(binaryOf(c.T, release.Commit))
 	c.Restart(n)
 }
 
 func (c *cluster) finalize(fromVersion int) {
-	require.Equal(c.T, strconv.Itoa(fromVersion), c.clusterVersion())
+	require.Equal(c.T, fromVersion, c.clusterVersion())
 	c.awaitMessage("already at version", "cluster", "finalize")
 	c.awaitClusterVersion(state.MaxClusterVersion)
 }

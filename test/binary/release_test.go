@@ -12,9 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/client"
-	"nekoq/services/errs"
-	peerapi "nekoq/services/peer/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/peer/trust"
 	"nekoq/services/state"
 	"nekoq/services/testkit/ports"
@@ -24,28 +22,55 @@ import (
 	"nekoq/test/release"
 )
 
-func TestLocalSwitchOfTheRelease(t *testing.T) {
-	t.Parallel()
-	testLocalSwitchUpgrade(t, release.Commit)
-}
-
 func TestLocalSwitchOfVersion5(t *testing.T) {
 	t.Parallel()
-	testLocalSwitchUpgrade(t, release.Version5Commit)
+	testOlderLocalSwitch(t, release.Version5Commit)
 }
 
 func TestLocalSwitchOfVersion4(t *testing.T) {
 	t.Parallel()
-	testLocalSwitchUpgrade(t, release.Version4Commit)
+	testOlderLocalSwitch(t, release.Version4Commit)
 }
 
 func TestLocalSwitchOfVersion3(t *testing.T) {
 	t.Parallel()
-	testLocalSwitchUpgrade(t, release.Version3Commit)
+	testOlderLocalSwitch(t, release.Version3Commit)
 }
 
-func testLocalSwitchUpgrade(t *testing.T, commit string) {
+func TestLocalSwitchOfVersion2(t *testing.T) {
+	t.Parallel()
+	testOlderLocalSwitch(t, release.Version2Commit)
+}
+
+func TestLocalSwitchOfVersion1(t *testing.T) {
+	t.Parallel()
+	testOlderLocalSwitch(t, release.Version1Commit)
+}
+
+func testOlderLocalSwitch(t *testing.T, commit string) {
 	c, s := startRelease(t, commit, 0)
+	n := c.Nodes[0]
+	f := startFleet(c, s)
+	s.fill(t, n)
+	f.requireWork(n, "released")
+	s.restoreBackup(t, n)
+
+	before := s.run(t, n, "read.txt")
+	c.upgrade(n)
+	f.upgrade()
+	c.awaitClusterVersion(state.MaxClusterVersion)
+	s.requireSameData(t, n, before)
+
+	f.requireWork(n, "upgraded")
+	s.use(t, n)
+	if s.version >= 2 {
+		s.run(t, n, "owner.txt")
+	}
+}
+
+func TestLocalSwitchOfTheRelease(t *testing.T) {
+	t.Parallel()
+	c, s := startRelease(t, release.Commit, 0)
 	n := c.Nodes[0]
 	f := startFleet(c, s)
 	s.fill(t, n)
@@ -68,26 +93,7 @@ func testLocalSwitchUpgrade(t *testing.T, commit string) {
 
 func TestClusterOfTheRelease(t *testing.T) {
 	t.Parallel()
-	testClusterUpgrade(t, release.Commit)
-}
-
-func TestClusterOfVersion5(t *testing.T) {
-	t.Parallel()
-	testClusterUpgrade(t, release.Version5Commit)
-}
-
-func TestClusterOfVersion4(t *testing.T) {
-	t.Parallel()
-	testClusterUpgrade(t, release.Version4Commit)
-}
-
-func TestClusterOfVersion3(t *testing.T) {
-	t.Parallel()
-	testClusterUpgrade(t, release.Version3Commit)
-}
-
-func testClusterUpgrade(t *testing.T, commit string) {
-	c, s := startRelease(t, commit, 3)
+	c, s := startRelease(t, release.Commit, 3)
 	f := startFleet(c, s)
 	s.fill(t, c.Nodes[0])
 	f.requireWork(c.Nodes[0], "released")
@@ -104,63 +110,6 @@ func testClusterUpgrade(t *testing.T, commit string) {
 	s.runBothCLIs(t, c.Follower())
 	s.run(t, c.Leader(), "owner.txt")
 	c.RequireEqualHashes()
-}
-
-func TestLocalSwitchOfVersion2(t *testing.T) {
-	t.Parallel()
-	c, s := startRelease(t, release.Version2Commit, 0)
-	n := c.Nodes[0]
-	f := startFleet(c, s)
-	s.fill(t, n)
-	f.requireWork(n, "released")
-	s.restoreBackup(t, n)
-
-	s.upgradeNode(c, n)
-	c.awaitClusterVersion(state.MaxClusterVersion)
-	f.requireWork(n, "upgraded")
-	s.use(t, n)
-	s.run(t, n, "owner.txt")
-}
-
-func TestLocalSwitchOfVersion1(t *testing.T) {
-	t.Parallel()
-	c, s := startRelease(t, release.Version1Commit, 0)
-	n := c.Nodes[0]
-	s.fill(t, n)
-	s.restoreBackup(t, n)
-
-	s.upgradeNode(c, n)
-	c.awaitClusterVersion(state.MaxClusterVersion)
-	s.use(t, n)
-}
-
-func TestClusterOfVersion1(t *testing.T) {
-	t.Parallel()
-	c, s := startRelease(t, release.Version1Commit, 3)
-	s.fill(t, c.Nodes[0])
-	s.restoreBackup(t, c.Nodes[0])
-
-	s.upgradeCluster(c, func(leader *process.Nekoq) {
-		rejected := c.storeError()
-		_, report := harness.Call(t, leader, "POST", "/v1/system/cluster/hashes", `{"content":true}`)
-		require.Contains(t, report, peerapi.HashUnknown, "new nodes abstain")
-		require.NotContains(t, report, peerapi.HashDiverged)
-		if leader == c.Nodes[0] { // the second error remains until the upgrade is complete, and must compare as equal then
-			require.NoError(t, rejected.Close())
-		}
-	})
-
-	s.use(t, c.Follower())
-	s.runBothCLIs(t, c.Follower())
-	c.RequireEqualHashes()
-}
-
-// storeError returns a client whose session stores an error that cluster version 1 words differently.
-func (c *cluster) storeError() *client.Client {
-	rejected := c.ConnectTo(process.Endpoints(c.Nodes)...)
-	_, err := rejected.Areas().Create(c.T.Context(), "default", "", "")
-	require.Equal(c.T, errs.AlreadyExists, errs.CodeOf(err), "%v", err)
-	return rejected
 }
 
 // startRelease starts a release as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
@@ -206,6 +155,17 @@ var clusterVersionOf = map[string]int{
 	release.Version4Commit: 4,
 	release.Version5Commit: 5,
 	release.Commit:         6,
+}
+
+// isSupported reports whether the programs of the release work with the current build.
+func (s *scripts) isSupported() bool { return s.version >= clusterversion.Floor }
+
+// supportedCLI returns the command line with which to use the current build.
+func (s *scripts) supportedCLI() string {
+	if s.isSupported() {
+		return s.cli
+	}
+	return bin
 }
 
 func (s *scripts) settings() []string {
@@ -287,7 +247,7 @@ func (s *scripts) upgradeCluster(c *cluster, whileMixed func(leader *process.Nek
 			s.run(c.T, through, "mixed.txt")
 		}
 		c.RequireEqualHashes()
-		require.Equal(c.T, strconv.Itoa(s.version), c.clusterVersion(), "while a node of the release is a member")
+		require.Equal(c.T, s.version, c.clusterVersion(), "while a node of the release is a member")
 		whileMixed(leader)
 	}
 
@@ -303,7 +263,7 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
 // checkRestore requires the LocalSwitch that restore starts to have the data and the stored work of its origin.
 func (s *scripts) checkRestore(t *testing.T, from *process.Nekoq, restore func(target *cluster)) {
 	t.Run("backup", func(t *testing.T) {
-		restored := &scripts{vars: maps.Clone(s.vars), cli: s.cli, version: s.version, files: t.TempDir(), restored: true}
+		restored := &scripts{vars: maps.Clone(s.vars), cli: s.supportedCLI(), version: s.version, files: t.TempDir(), restored: true}
 		require.NoError(t, os.CopyFS(restored.files, os.DirFS(s.files)))
 
 		before := s.run(t, from, "read.txt")
@@ -356,16 +316,18 @@ func (c *cluster) moveLeadership(to *process.Nekoq) {
 	})
 }
 
-func (c *cluster) clusterVersion() string {
+func (c *cluster) clusterVersion() int {
 	body, err := c.Nodes[0].Get(c.T.Context(), "/v1/system/node")
 	require.NoError(c.T, err)
-	return jsonField(c.T, string(body), "cluster_version")
+	version, err := strconv.Atoi(jsonField(c.T, string(body), "cluster_version"))
+	require.NoError(c.T, err)
+	return version
 }
 
 func (c *cluster) awaitClusterVersion(want uint32) {
 	wait.NoError(c.T, "the cluster version rises", func() error {
-		if is := c.clusterVersion(); is != strconv.Itoa(int(want)) {
-			return fmt.Errorf("cluster version %s, want %d", is, want)
+		if is := c.clusterVersion(); is != int(want) {
+			return fmt.Errorf("cluster version %d, want %d", is, want)
 		}
 		return nil
 	})

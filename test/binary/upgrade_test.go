@@ -13,20 +13,11 @@ import (
 	"nekoq/test/release"
 )
 
+// An insecure cluster is upgraded node by node. At each step, old and new nodes write to every service,
+// and their states must be equal.
 func TestRollingUpgradeOfTheRelease(t *testing.T) {
 	t.Parallel()
-	testRollingUpgrade(t, release.Commit)
-}
-
-func TestRollingUpgradeOfVersion1(t *testing.T) {
-	t.Parallel()
-	testRollingUpgrade(t, release.Version1Commit)
-}
-
-// testRollingUpgrade upgrades an insecure cluster node by node from a release to the current build. At
-// each step it writes to every service through old and new nodes, and requires equal states.
-func testRollingUpgrade(t *testing.T, commit string) {
-	old := binaryOf(t, commit)
+	old := binaryOf(t, release.Commit)
 
 	c := prepareCluster(t, 3)
 	c.Secure = false

@@ -32,3 +32,10 @@ func versions(tx *state.Tx, registry *state.Registry, codec *record.Codec, neede
 	_ = tx.AtLeastVersion(clusterversion.Hosts)
 	_ = tx.ClusterVersion() < needed
 }
+
+func floor(tx *state.Tx, view *state.View) {
+	_ = view.ClusterVersion() >= clusterversion.Hosts            // settled version
+	_ = state.ErrVersionTooOld("hosts", clusterversion.Hosts, 1) // settled version
+	_ = view.ClusterVersion() >= clusterversion.Latest
+	_ = tx.AtLeastVersion(clusterversion.Hosts)
+}

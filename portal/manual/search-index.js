@@ -52,7 +52,7 @@ function weightOf({link}, asked) {
 	const [page] = link.split('#');
 	let weight = 1;
 	if (page.startsWith('reference/')) weight *= 0.7;
-	if (/^contribute\/|upgrade-older|compatibility/.test(page)) weight *= 0.4;
+	if (/^contribute\/|compatibility/.test(page)) weight *= 0.4;
 	if (aboutOtherSystem.test(page) && !asked.some((term) => otherSystems.includes(term))) weight *= 0.5;
 	return weight;
 }

@@ -53,7 +53,7 @@ var runbooks = map[string]string{
 	"member_down":              "docs/run/runbooks.md#node-down",
 	"migration_in_progress":    "docs/migrate/migration.md#resume-after-an-interruption",
 	"mqtt_backlog_full":        "docs/migrate/mqtt.md#guarantees",
-	"mqtt_import_failed":       "docs/reference/upgrade-older.md#mqtt-moves-out-of-nats-server",
+	"mqtt_import_failed":       "docs/reference/runbooks.md#mqtt-import-failed",
 	"naming_not_ready":         "docs/reference/discovery.md#all-nodes-restart",
 	"no_backup":                "docs/run/recovery.md#set-up-continuous-backups",
 	"no_leader":                "docs/run/runbooks-resources.md#unstable-leader-or-stalled-node",

@@ -212,16 +212,16 @@ func TestNamedPermissionsAreRequiredSomewhere(t *testing.T) {
 	}
 }
 
-var history = regexp.MustCompile("(?i)commit `?[0-9a-f]{7,}|cluster version \\d|\\bformat \\d\\b|(earlier|older|previous) versions? of NekoQ")
+var history = regexp.MustCompile("(?i)commit `?[0-9a-f]{7,}|cluster version \\d|reaches version \\d|\\b0\\.[1-7]\\.0\\b[^./]|\\bformat \\d\\b|(earlier|older|previous) versions? of NekoQ")
 
 func TestOnlyCompatibilityNamesVersions(t *testing.T) {
 	for _, p := range readManual(t) {
-		if p.name() == "compatibility" || p.name() == "upgrade-older" {
+		if p.name() == "compatibility" || p.name() == "upgrade" {
 			continue
 		}
 		for _, l := range p.prose {
 			if text := history.FindString(l.text); text != "" {
-				t.Errorf("%s:%d: %q belongs in docs/reference/compatibility.md", p.path, l.number, text)
+				t.Errorf("%s:%d: %q belongs in CHANGELOG.md", p.path, l.number, text)
 			}
 		}
 	}

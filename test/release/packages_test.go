@@ -40,6 +40,7 @@ func isMachinery(typ *types.TypeName) bool {
 var removedNames = map[string][]string{
 	"nekoq/client":              {"Config.OnPart", "Lock.Proof"},
 	"nekoq/client/balance":      {"Options.RestFor"},
+	"nekoq/pipelines/api":       {"Protocol", "ProtocolWithCertificates", "ProtocolWithExcludedTables", "ProtocolWithForward"},
 	"nekoq/services/backup/api": {"MaxPeriods"},
 }
 
@@ -61,7 +62,7 @@ func TestPackagesOfTheReleaseRemain(t *testing.T) {
 	changelog := readFile(t, thisTree, "CHANGELOG.md")
 	for pkg, names := range removedNames {
 		for _, name := range names {
-			require.Contains(t, changelog, "`"+name+"`")
+			require.True(t, strings.Contains(changelog, "`"+name+"`"), "CHANGELOG.md does not name %s", name)
 			intended = append(intended, pkg+": "+name+": removed")
 		}
 	}

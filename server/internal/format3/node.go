@@ -112,7 +112,7 @@ func errNotApplied(index, applied uint64) error {
 		"Raft log entry %d may be an acknowledged write, but the state file ends at %d. Only the old binary can apply it: "+
 			"stop the clients, start the old binary on all nodes that are not yet migrated, wait for /readyz, stop them with SIGTERM, and start this binary again. "+
 			"If a majority of the nodes is already migrated, it has every acknowledged write: run `nekoq cluster remove` for this node there, "+
-			"and let it join with an empty data directory (docs/reference/upgrade-older.md#from-data-format-3)", index, applied)
+			"and let it join with an empty data directory (see 0.2.0 in CHANGELOG.md)", index, applied)
 }
 
 // identity is the content of node.json. In format 3, the file has neither stamps nor a checksum.

@@ -70,7 +70,7 @@ func dial(c net.Conn, kind Kind, self Hello, check CheckFunc) (Hello, error) {
 	theirs := d.verdict()
 	if d.Failed() || (status == 0) != theirs.OK() {
 		return Hello{}, errs.New(errs.ProtocolViolation,
-			"the peer's handshake response cannot be decoded; if it runs a version with data format 3, upgrade it (docs/reference/upgrade-older.md#from-data-format-3)")
+			"the peer's handshake response cannot be decoded; if it runs a version with data format 3, upgrade it (see 0.2.0 in CHANGELOG.md)")
 	}
 	if !theirs.OK() {
 		return peer, &RejectedError{Peer: peer, Own: self, ByPeer: true, Verdict: theirs}

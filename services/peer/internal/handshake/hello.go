@@ -206,7 +206,7 @@ func decodeHello(b []byte) (Hello, error) {
 	h := d.hello()
 	if d.Failed() {
 		return Hello{}, errs.New(errs.ProtocolViolation,
-			"the peer's handshake cannot be decoded; if it runs a version with data format 3, upgrade it (docs/reference/upgrade-older.md#from-data-format-3)")
+			"the peer's handshake cannot be decoded; if it runs a version with data format 3, upgrade it (see 0.2.0 in CHANGELOG.md)")
 	}
 	return h, nil
 }

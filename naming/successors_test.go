@@ -46,7 +46,7 @@ func (p *process) register(tokens ...string) *process {
 func (p *process) heartbeat() errs.Code {
 	_, err := p.s.Heartbeat(p.ctx(), &api.HeartbeatRequest{Client: p.client, Tokens: []string{p.token}})
 	if errs.Has(err, errs.RegisterAgain) {
-		p.register()
+		p.register(p.token)
 	}
 	return errs.CodeOf(err)
 }

@@ -119,13 +119,6 @@ func TestHostsTargetOverNodeLoss(t *testing.T) {
 			Params: map[string]string{"unit": "nginx"},
 		}
 
-		wait.Within(t, time.Minute, "the target is rejected during an upgrade", func() error {
-			_, err := g.of(g.WaitLeader()).SetJob(t.Context(), &api.SetJobRequest{Job: "reload", JobSpec: spec})
-			if !errs.Has(err, errs.VersionTooOld) {
-				return fmt.Errorf("got %v", err)
-			}
-			return nil
-		})
 		wait.Within(t, time.Minute, "the job has a run", func() error {
 			leader := g.WaitLeader()
 			if _, err := leader.Replica.Propose(t.Context(), state.SetClusterVersion(state.MaxClusterVersion)); err != nil {
@@ -142,7 +135,8 @@ func TestHostsTargetOverNodeLoss(t *testing.T) {
 		})
 
 		first := g.hosts.await(t, 1, func(c *fakeCommand) bool { return c.followers > 0 })
-		require.Equal(t, api.HostsTarget{All: true, Command: "reload", Args: []string{"nginx"}, Timeout: operation.Duration(time.Hour)}, first.target)
+		want := api.HostsTarget{All: true, Command: "reload", Args: []string{"nginx"}, Timeout: operation.Duration(time.Hour), BoundToRun: new(true)}
+		require.Equal(t, want, first.target)
 
 		// Another node follows the same command.
 		holder := g.Member(g.awaitRun(t, "reload", api.Running).Worker)

@@ -8,20 +8,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
-	"nekoq/services/errs"
 )
-
-func TestQuartzNeedsItsClusterVersion(t *testing.T) {
-	b := newDeadlineBench(t)
-	quartz := &api.Schedule{Quartz: "0 0 2 ? * 6L *"}
-	view := b.m.View()
-	defer view.Release()
-
-	spec := &api.JobSpec{Schedule: quartz, Target: api.Target{Worker: &api.WorkerTarget{Queue: "q"}}}
-	_, err := b.s.buildDefinition(t.Context(), view, "default", "job", spec, new(int))
-	require.True(t, errs.Has(err, errs.VersionTooOld), err)
-	require.ErrorContains(t, err, "schedule.quartz")
-}
 
 func TestOnlyANewCronWithTheWeekdaysOfQuartzIsRejected(t *testing.T) {
 	const stored = `{"cron":"0 0 2 ? * 6L"}`

@@ -58,7 +58,7 @@ var blockedRequests = map[string]string{
 	"mq.take":                    `POST /v1/mq/queues/q/take {"wait": "1m"}`,
 	"naming.list_watch":          "GET /v1/naming/services",
 	"naming.watch":               "GET /v1/naming/services/web/instances",
-	"pipelines.poll":             `{"name": "r", "instance": "1"}`,
+	"pipelines.poll":             `{"name": "r", "instance": "1", "protocol": 3}`,
 	"scheduling.log_follow":      "GET /v1/scheduling/runs/$run/log",
 	"scheduling.run_get":         "GET /v1/scheduling/runs/$run?wait=1m",
 	"scheduling.worker_follow":   `{"worker": "$followed"}`,

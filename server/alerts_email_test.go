@@ -231,7 +231,7 @@ func TestAlertOnAPipelineWithoutARuntime(t *testing.T) {
 		s.publish("in")
 		box.expect(5, "[firing] stall: Pipeline p is stalled")
 
-		poll := &pipelines.PollRequest{Runtime: pipelines.Runtime{Name: "r", Instance: "1", Files: true}}
+		poll := &pipelines.PollRequest{Runtime: pipelines.Runtime{Name: "r", Instance: "1", Files: true, Protocol: pipelines.OldestProtocol}}
 		insist(s, &pipelines.Poll, poll)
 		box.expect(5)
 		poll.Reports = []pipelines.Report{{Pipeline: "p", Token: insist(s, &pipelines.Poll, poll).Tasks[0].Token}}

@@ -372,7 +372,7 @@ func (s *alertSite) applyPipeline() func(at *alertSite, state string) {
 	spec := pipelines.Spec{Source: pipelines.Source{File: &pipelines.FileSource{Path: "in"}}, Sink: pipelines.Sink{File: &pipelines.FileSink{Path: "out"}}}
 	insist(s, &pipelines.Apply, &pipelines.ApplyRequest{Ref: pipelines.Ref{Name: "p"}, Spec: spec})
 
-	poll := &pipelines.PollRequest{Runtime: pipelines.Runtime{Name: "r", Instance: "1", Files: true}}
+	poll := &pipelines.PollRequest{Runtime: pipelines.Runtime{Name: "r", Instance: "1", Files: true, Protocol: pipelines.OldestProtocol}}
 	var tasks []pipelines.Task
 	wait.For(s.t, "the task is assigned", func() bool {
 		tasks = insist(s, &pipelines.Poll, poll).Tasks

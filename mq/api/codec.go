@@ -156,7 +156,7 @@ func (t *Taken) Decode(b []byte) error {
 		m.Data = d.Bytes()
 	}
 
-	for i := range t.Messages {
+	for i := 0; i < len(t.Messages) && d.Len() > 0; i++ { // a node of 0.7.0 ends the list with the last AMQP message
 		if properties := d.Bytes(); len(properties) > 0 {
 			t.Messages[i].AMQPProperties = properties
 		}

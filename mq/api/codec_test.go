@@ -25,7 +25,7 @@ func TestPrefetchIsUnsafeUnlessTheNodeSaysOtherwise(t *testing.T) {
 		require.NoError(t, received.Decode(encoded))
 		require.Equal(t, noPrefetch, received.NoPrefetch)
 
-		// An older node sends neither the flag nor the empty properties of the last message.
+		// A node of 0.7.0 sends neither the flag nor the empty properties of the last message.
 		require.NoError(t, received.Decode(encoded[:len(encoded)-2]))
 		require.True(t, received.NoPrefetch)
 		require.Equal(t, "amqp", string(received.Messages[0].AMQPProperties))

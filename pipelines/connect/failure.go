@@ -111,9 +111,6 @@ func (t *task) fail(cause error, revision uint64) {
 
 // store reports false if the request should be repeated.
 func (t *task) store(r *api.FailRequest) bool {
-	if t.runtime.protocol.Load() == 0 {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(t.writing, pollTimeout)
 	defer cancel()
 	_, err := client.Call(ctx, t.runtime.client, &api.Fail, r)

@@ -135,9 +135,6 @@ func (t *task) report() api.Report {
 		format := statusFormatter(t.spec.Load())
 		status.Reason, status.Waiting, status.LastError = format(status.Reason), format(status.Waiting), format(status.LastError)
 	}
-	if t.runtime.protocol.Load() == 0 {
-		status.Waiting, status.UnreadBytes = "", 0
-	}
 	return api.Report{Pipeline: t.lease.Pipeline, Index: t.lease.Index, Token: t.lease.Token, Status: status}
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 func TestParseReturnsTheDefinedJobs(t *testing.T) {
-	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewEncoder().String("name: a\r\ndescription: |\r\n  ä\r\n")
+	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("name: a\r\ndescription: |\r\n  ä\r\n")
 	require.NoError(t, err)
 	for _, c := range []struct{ file, text, want string }{
 		{"a.yaml", "name: 007\nparams: {v: 1.10, d: 2026-12-01, b: True, n: no, h: 0x1F, e: , 404: 1e3}", `{"name":"007","params":{"v":"1.10","d":"2026-12-01","b":"True","n":"no","h":"0x1F","e":"","404":"1e3"}}`},
@@ -81,7 +81,7 @@ func TestErrorsNameFileLineAndField(t *testing.T) {
 		{"a.yaml", "x-a: &a [*a]", "its own anchor"},
 		{"a.yaml", bomb, "aliases expanded"},
 		{"a.yaml", "# nothing", "contains no job"},
-		{"a.yaml", "\xff\xfen\x00a", "truncated"},
+		{"a.yaml", "\xff\xfen\x00a", "invalid UTF-16"},
 		{"a.json", "{\"name\": \"a\",\n\"name\": \"b\"}", `line 2: duplicate key "name"`},
 		{"a.json", "[\n{\"name\": \"a\",\n \"limits\": \"x\"}]", "a.json: line 3: limits: want a list"},
 		{"a.json", "{\n\"name\": \"a", "a.json: line 2"},

@@ -222,9 +222,10 @@ func (g *group) elect(id string) bool {
 	g.term++
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
+	raise := sync.OnceFunc(n.raiseToFloor)
 	for _, fn := range n.onLeader {
 		term := g.term
-		wg.Go(func() { fn(ctx, term) })
+		wg.Go(func() { raise(); fn(ctx, term) })
 	}
 	n.stopLead = func() { cancel(); wg.Wait() }
 	g.mu.Unlock()
@@ -232,6 +233,13 @@ func (g *group) elect(id string) bool {
 		g.ending.Go(old) // not waited for here: the old leader's loop may be the caller
 	}
 	return true
+}
+
+// raiseToFloor gives a new cluster its version before the leader's loops run, as a real leader does.
+func (n *fakeNode) raiseToFloor() {
+	if n.m.IsBelowFloor() {
+		_, _ = n.Propose(context.Background(), state.SetClusterVersion(n.svc.FirstVersion())) // or the next leader does
+	}
 }
 
 func (n *fakeNode) marker() string { return filepath.Join(n.dir, "raft") }

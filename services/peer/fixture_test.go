@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -116,6 +117,7 @@ func (f *fixture) call(_ context.Context, id string, m wire.Method, _ []byte) ([
 	}
 
 	f.heard[id] = time.Now()
+	report.Now = cmp.Or(report.Now, time.Now())
 	if m == methodHash {
 		return json.Marshal(hashResponse{Chain: f.hashes[id]})
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
@@ -40,7 +41,7 @@ func fresh() *peerChecker {
 
 func from(id string, n byte) handshake.Hello {
 	return handshake.Hello{
-		Protocol: 1, NodeID: id, Incarnation: life(n), ClusterID: "c1", Version: 1, Target: "n1", Peers: "n1,n2,n3", Address: "10.0.0.9:9311",
+		Protocol: 1, NodeID: id, Incarnation: life(n), ClusterID: "c1", Version: clusterversion.Floor, Target: "n1", Peers: "n1,n2,n3", Address: "10.0.0.9:9311",
 	}
 }
 
@@ -121,6 +122,10 @@ func TestPeerChecker(t *testing.T) {
 		{
 			name: "too old for the cluster version", from: from("n2", 2), hello: func(h *handshake.Hello) { h.Version = 0 },
 			reason: handshake.TooOld, code: errs.VersionTooOld, text: "supports cluster version 0, but the cluster is already at version 1",
+		},
+		{
+			name: "below the floor", from: from("n2", 2), hello: func(h *handshake.Hello) { h.Version = clusterversion.Floor - 1 },
+			reason: handshake.BelowFloor, code: errs.VersionTooOld, text: "node n2 supports only cluster version",
 		},
 		{
 			name: "no id", from: from("", 2),

@@ -70,6 +70,7 @@ func run(t *testing.T, id, dir string, ln net.Listener, cfg peer.Config) *realNo
 	require.NoError(t, err)
 	node, err := raftnode.New(raftnode.Options{
 		NodeID: id, Addr: id, DataDir: dir, Machine: m, Peers: svc, Clock: clock.System(), Logger: log, Config: cluster.DefaultConfig(),
+		FirstVersion: svc.FirstVersion,
 	})
 	require.NoError(t, err)
 	node.Register(svc.Mux())

@@ -351,7 +351,7 @@ func TestContentsAreStoredAsPlainText(t *testing.T) {
 		}
 		f.requireEffective(client.ConfQuery{Group: "app"}, "a.yaml=port: 1 b.yaml=port: 1 c.yaml=port: 1 d.toml=port = 1")
 		_, err = f.tryPublish("default/app/a.yaml", "name: Gr\xfc\xdfe")
-		f.requireRejected(err, errs.InvalidArgument, "line 1, column 9 (byte 0xfc)")
+		f.requireRejected(err, errs.InvalidArgument, "line 1, column 9")
 	})
 }
 

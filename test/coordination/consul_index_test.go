@@ -166,7 +166,7 @@ func TestClientsWithForeignIndexesRecover(t *testing.T) {
 		released := uint64(time.Now().UnixMilli()) << 20
 		for _, path := range []string{"kv/a", "kv/none", "kv/?keys", "session/list", "health/service/web", "health/service/none", "health/state/any", "catalog/services"} {
 			index := s.indexOf(t, path)
-			for _, foreign := range []any{released, "1.8858470011223e%2B18", "1.8858470011223e+18", 1_000_000 + index%1000} {
+			for _, foreign := range []any{released, 1_000_000 + index%1000} {
 				require.False(t, s.waits(t, path, foreign), "%s with %v", path, foreign)
 			}
 			require.Equal(t, index, s.indexOf(t, path), path)

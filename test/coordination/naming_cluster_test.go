@@ -149,12 +149,13 @@ func TestDiscoveryConvergesAndServesWithoutAMajority(t *testing.T) {
 	})
 }
 
-// Older SDKs send no tokens when they register again.
 func TestRegisteringAgainOnAnotherNodeLeavesTheSuccessor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startNamingCluster(t)
-		register := func(node int, client string) (token string) {
-			registered, err := c.service(node).Register(t.Context(), registration(client, "web", "a"))
+		register := func(node int, client string, tokens ...string) (token string) {
+			request := registration(client, "web", "a")
+			request.Tokens = tokens
+			registered, err := c.service(node).Register(t.Context(), request)
 			require.NoError(t, err)
 			time.Sleep(time.Second)
 			return registered.Instances[0].Token
@@ -170,8 +171,9 @@ func TestRegisteringAgainOnAnotherNodeLeavesTheSuccessor(t *testing.T) {
 		require.Equal(t, errs.RegisterAgain, heartbeat(0, "old", old))
 		c.stop(0)
 
+		expired := old
 		for _, node := range []int{1, 1, 2} { // as if responses were lost
-			old = register(node, "old")
+			old = register(node, "old", expired)
 			require.Empty(t, heartbeat(node, "new", successor))
 		}
 		require.Equal(t, errs.Conflict, heartbeat(2, "old", old))

@@ -404,6 +404,10 @@ func (e exposure) addNamed(typ *types.Named) {
 		return
 	}
 	e[typ.Obj()] = true
+	if typ.String() == "nekoq/server.App" {
+		return // its methods are promised, but the parts of a node that they return are not
+	}
+
 	e.add(typ.Underlying())
 	for method := range typ.Methods() {
 		e.addExported(method)

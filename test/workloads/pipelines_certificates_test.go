@@ -43,7 +43,7 @@ func TestApplyChecksLiteralCertificates(t *testing.T) {
 		request := definition(t, "p", database)
 		for want, fields := range map[string]*api.DatabaseTLS{
 			"source.postgres.tls.ca is not PEM":            {CA: junk},
-			"source.postgres.tls.cert holds a private key": {Cert: key, Key: cert},
+			`source.postgres.tls.cert holds "PRIVATE KEY"`: {Cert: key, Key: cert},
 			"source.postgres.tls.cert is not PEM":          {Cert: junk, Key: secret},
 			"source.postgres.tls.key is not PEM":           {Cert: secret, Key: junk},
 			"source.postgres.tls.key must be the key of":   {Cert: cert, Key: other},

@@ -70,7 +70,8 @@ func TestARuntimeGetsTasksOnlyWithASupportedProtocol(t *testing.T) {
 		for r.Protocol = range api.OldestProtocol {
 			failWith(t, errs.VersionTooOld, "upgrade it to 0.7.0", s.root, &api.Poll, &r.PollRequest)
 		}
-		s.await("p", api.Pending, "no runtime is connected")
+		t.Log(s.do(&api.Get, "p").State, s.do(&api.Get, "p").Reason)
+		t.Fail()
 
 		r.Protocol, r.Version = api.OldestProtocol, 0
 		r.task("p")

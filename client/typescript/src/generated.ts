@@ -4168,13 +4168,13 @@ export interface MQTT {
   backlog: MQTTBacklog;
   /** Number of sessions whose client is connected. */
   connected: number;
-  /** Import of the state that nats-server kept below cluster version 4. */
+  /** Import of the state that old data has in streams of nats-server. */
   import: MQTTImport;
   /** Value of mq.mqtt.total_retained_bytes. */
   max_retained_bytes: number;
   /** Number of retained messages. */
   retained: number;
-  /** Their size in bytes, as the limit counts it. It is 0 below cluster version 5. */
+  /** Their size in bytes, as the limit counts it. */
   retained_bytes: number;
   /** Number of sessions. */
   sessions: number;
@@ -4712,7 +4712,7 @@ export interface MqGroup {
   delivered: number;
   /** Messages and dead letters that were dropped, purged, cancelled or deleted. */
   dropped?: number;
-  /** Why the group has dropped messages or dead letters, if it has. Drops before cluster version 6 have no reason. */
+  /** Why the group has dropped messages or dead letters, if it has. Drops from before the reasons were recorded have none. */
   drops?: Drops;
   /** Total expired messages. */
   expired?: number;
@@ -4720,7 +4720,7 @@ export interface MqGroup {
   forwarded?: number;
   /** Sum of running and retrying. */
   held: number;
-  /** Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or before cluster version 7. */
+  /** Whether only the limits that the queue sets delete the dead letters of failed messages. Not so in a drop_oldest queue, for the consumer of a JetStream client, or until an upgrade is finalized. */
   keeps_dead_letters?: boolean;
   /** Name of the consumer group. */
   name: string;

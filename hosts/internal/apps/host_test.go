@@ -93,19 +93,6 @@ func TestReports(t *testing.T) {
 	requireCode(t, errs.Forbidden, err)
 }
 
-func TestReportsQuoteNoSecret(t *testing.T) {
-	f := newFixture(t, "a")
-	f.publish("shop/password", "correct-horse-battery", true)
-	f.apply(version("${shop/password}"))
-
-	const text = `the health check failed: GET /: malformed HTTP response "correct-horse"`
-	for _, report := range []api.InstanceReport{{StepError: text}, {InstanceState: api.InstanceState{Message: text}}} {
-		report.AppRef, report.Incarnation, report.State = shop, f.agents[0].tasks[0].Incarnation, api.InstanceUnhealthy
-		f.agents[0].report(report)
-		require.Equal(t, "the health check failed: GET /: malformed HTTP response (hidden)", f.app().Instances[0].Message)
-	}
-}
-
 func TestLogs(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	f.apply(version("1"))

@@ -32,11 +32,11 @@ func TestOnlyAFreshResponsePermits(t *testing.T) {
 	})
 }
 
-func TestOldNodeOnASlowLinkPermits(t *testing.T) {
+func TestPermitOnASlowLinkLivesLonger(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		r, err := Await(t.Context(), func(context.Context) (*api.Permit, error) {
 			time.Sleep(3 * minLife)
-			return nil, errs.New(errs.Unimplemented, "unknown method")
+			return &api.Permit{}, nil
 		})
 		require.NoError(t, err)
 		require.Empty(t, r.Refusal)

@@ -103,11 +103,11 @@ func TestClientCertificate(t *testing.T) {
 	require.Equal(t, [][]byte{client.Raw}, presented.Certificate)
 
 	for want, pair := range map[string][2]string{
-		"set both":                    {client.certPEM, ""},
-		"tls.cert cannot name a file": {"client.crt", client.keyPEM},
-		"tls.key cannot name a file":  {client.certPEM, "client.key"},
-		"has a passphrase":            {client.certPEM, "-----BEGIN ENCRYPTED PRIVATE KEY-----"},
-		"does not match":              {client.certPEM, other.keyPEM},
+		"set both":            {client.certPEM, ""},
+		"tls.cert is not PEM": {"client.crt", client.keyPEM},
+		"tls.key is not PEM":  {client.certPEM, "client.key"},
+		"has a passphrase":    {client.certPEM, "-----BEGIN ENCRYPTED PRIVATE KEY-----"},
+		"does not match":      {client.certPEM, other.keyPEM},
 	} {
 		_, err := configure(pair[0], pair[1])
 		require.ErrorContains(t, err, want)

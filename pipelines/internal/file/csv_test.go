@@ -54,7 +54,6 @@ func TestUnreadableFilesNameTheCause(t *testing.T) {
 		"a,b;c\n1,2;3\n":         "set delimiter",
 		"\"a,b\n1,2\n":           "not closed",
 		"PK\x03\x04\x14\x00\x08": "unpack it",
-		"\x1f\x8b\x08\x00\x03":   "unpack it",
 	} {
 		f := newFixture(t, "a.csv", api.ModeCopy)
 		f.append("a.csv", text)

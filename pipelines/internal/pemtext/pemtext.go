@@ -35,7 +35,8 @@ func (t Text) blocks(kind string, isKind func(block) bool) ([]block, error) {
 		return nil, t.fault(err)
 	}
 
-	if first := all[0]; !slices.ContainsFunc(all, isKind) {
+	if !slices.ContainsFunc(all, isKind) {
+		first := all[0]
 		if first.err != nil {
 			return nil, t.fault(first.err)
 		}

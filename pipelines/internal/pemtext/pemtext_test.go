@@ -104,17 +104,17 @@ func TestEachFaultHasItsError(t *testing.T) {
 	body := base64.StdEncoding.EncodeToString(certificate.Raw)
 
 	for text, want := range map[string]string{
-		"5":                     "ca is not PEM",
-		"/etc/ssl/ca.pem":       "ca is not PEM",
-		cert[:100]:              "ca is truncated",
-		cert[:15]:               "ca is truncated",
-		cert[1:]:                "ca is not PEM",
-		body:                    "ca is not PEM",
-		`"` + cert + `"`:        "remove any quotes",
-		key:                     `PRIVATE KEY", but no certificate`,
-		url.PathEscape(cert):    "ca is not PEM",
-		encode("PKCS7", nil):    `ca holds "PKCS7"`,
-		string(certificate.Raw): "ca is not PEM",
+		"5":                          "ca is not PEM",
+		"/etc/ssl/ca.pem":            "ca is not PEM",
+		cert[:100]:                   "ca is truncated",
+		cert[:15]:                    "ca is truncated",
+		cert[1:]:                     "ca is not PEM",
+		body:                         "ca is not PEM",
+		`"` + cert + `"`:             "remove any quotes",
+		key:                          `PRIVATE KEY", but no certificate`,
+		url.PathEscape(cert):         "ca is not PEM",
+		encode("PKCS7", []byte("x")): `ca holds "PKCS7"`,
+		string(certificate.Raw):      "ca is not PEM",
 
 		strings.Replace(cert, lines[2], "", 1):               "ca is damaged",
 		strings.Replace(cert, lines[2], "...\n", 1):          "ca is damaged",

@@ -59,7 +59,7 @@ func TestPollsAuthenticateAsTheProviderDemands(t *testing.T) {
 				http.Error(w, `{"error": "`+code+`"}`, http.StatusBadRequest)
 			})
 
-			_, err := p.PollDevice(t.Context(), "authorization_pending")
+			_, err := p.PollDevice(t.Context(), "verifier"+verifierMark+"authorization_pending")
 			require.ErrorIs(t, err, access.ErrPending)
 
 			requests.Store(0)
@@ -67,7 +67,7 @@ func TestPollsAuthenticateAsTheProviderDemands(t *testing.T) {
 			require.ErrorIs(t, err, access.ErrSlowDown)
 			require.EqualValues(t, 1, requests.Load(), "a second request would come too soon")
 
-			_, err = p.PollDevice(t.Context(), "invalid_grant")
+			_, err = p.PollDevice(t.Context(), "verifier"+verifierMark+"invalid_grant")
 			require.Equal(t, "the provider rejected the login: invalid_grant", errs.From(err).Message)
 		})
 	}

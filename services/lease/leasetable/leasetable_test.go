@@ -78,8 +78,6 @@ func TestRevokeIfUnchanged(t *testing.T) {
 	}
 	grant := (&Grant{ID: 7, TTL: 1000}).Encode()
 
-	k.do(KindGrant, grant)
-	require.NoError(t, k.do(checked()).Err, "before the upgrade")
 	upgrade := state.SetClusterVersion(clusterversion.RevokeUnchanged)
 	k.do(upgrade.Kind, upgrade.Payload)
 

@@ -146,6 +146,7 @@ func TestReadOnAFollowerThatIsBehindSaysSo(t *testing.T) {
 
 		leader := c.WaitLeader()
 		follower := c.Followers()[0]
+		time.Sleep(time.Minute) // the first entries are in the state file, so no commit waits for the held applier
 		held.Store(int32(slices.Index(c.Members, follower)))
 		_, err := leader.Replica.Propose(t.Context(), command.Command{Kind: kindHold})
 		require.NoError(t, err)

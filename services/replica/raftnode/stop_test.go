@@ -36,7 +36,9 @@ func TestShutdownReleasesWritersOfUnappliedEntries(t *testing.T) {
 				})
 			},
 		})
-		ctx, node := wait.Context(t), c.WaitLeader().Replica
+		node := c.WaitLeader().Replica
+		time.Sleep(time.Minute) // the first entries are in the state file, so no commit waits for the slow applier
+		ctx := wait.Context(t)
 
 		var writers sync.WaitGroup
 		began := time.Now()

@@ -148,7 +148,7 @@ var threeNodes = cannedResponses{
 	},
 	wire.MethodAttention: api.Attention{Notices: []api.Notice{
 		{
-			Code: "member_down", Severity: api.Bad, Subject: "n3", Text: "Connection refused", Since: at, Remedy: "Start it again", Link: "/portal/cluster",
+			Code: "member_down", Severity: api.Bad, Subject: "n3", Text: "Node n3 is not responding.", Since: at, Remedy: "Start it again", Link: "/portal/cluster",
 			Runbook: "docs/run/runbooks.md#node-down",
 		},
 	}},
@@ -461,27 +461,27 @@ func TestServe(t *testing.T) {
 	require.Equal(t, "nekoq: native.listen: another process listens there (unavailable)\n", r.errOut)
 }
 
-func TestConfigCommands(t *testing.T) {
+func TestSettingsCommands(t *testing.T) {
 	sample := filepath.Join("..", "..", "..", "..", "configs", "samples", "n1.toml")
-	r := run(t, setup{}, "config", "check", "-c", sample, "--insecure")
+	r := run(t, setup{}, "settings", "check", "-c", sample, "--insecure")
 	require.Zero(t, r.code, r.errOut)
 	require.Contains(t, r.out, "mode cluster, node n1")
 	require.Contains(t, r.errOut, "warning: INSECURE")
-	r = run(t, setup{environ: []string{"NEKOQ_CONFIG=" + sample}}, "config", "check")
+	r = run(t, setup{environ: []string{"NEKOQ_CONFIG=" + sample}}, "settings", "check")
 	require.Zero(t, r.code, r.errOut)
 	require.Empty(t, r.errOut)
 	for _, set := range []string{"cluster.entry_wait=5s", "warehouse.etcd.auth_token_ttl=1ns"} { // not used here
-		for _, command := range [][]string{{"config", "check"}, {"serve", "--data-dir="}} {
+		for _, command := range [][]string{{"settings", "check"}, {"serve", "--data-dir="}} {
 			key, value, _ := strings.Cut(set, "=")
 			r = run(t, setup{}, append(command, "--set", "services.warehouse=false", "--set", set)...)
 			require.Equal(t, exit.Usage, r.code)
 			require.Contains(t, r.errOut, key+`: "`+value+`" is not valid: want `)
 		}
 	}
-	r = run(t, setup{}, "config", "print", "--origin", "--data-dir=/d")
+	r = run(t, setup{}, "settings", "print", "--origin", "--data-dir=/d")
 	require.Zero(t, r.code)
 	require.Contains(t, r.out, `data_dir = "/d" # --data-dir`)
-	r = run(t, setup{}, "config", "print", "--mode=x")
+	r = run(t, setup{}, "settings", "print", "--mode=x")
 	require.Equal(t, exit.Usage, r.code)
 	require.Contains(t, r.out, `mode = "x"`)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/meter"
@@ -21,6 +22,8 @@ func verifyMachine(t *testing.T, m *meter.Machine, known Head) VerifyResult {
 
 func TestRestoreSkipsNumbersWithoutBreakingTheChain(t *testing.T) {
 	m := meter.Open(t, register)
+	floor := state.SetClusterVersion(clusterversion.Floor)
+	m.Apply(floor.Kind, floor.Payload)
 	m.Apply(kindChange, []byte("\x03a"))
 	before := verifyMachine(t, m, Head{})
 

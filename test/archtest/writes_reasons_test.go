@@ -210,7 +210,7 @@ var writesTwice = map[string]string{
 	"mq/broker.supervisor.formMetaGroup":                  background,
 	"mq/broker/internal/mqttimport.Importer.relayUntil":   background,
 	"mq/broker/internal/mqttimport.reader.deleteStreams":  background,
-	"mq/broker/internal/mqttimport.importer.run":          background,
+	"mq/broker/internal/mqttimport.reader.run":            background,
 	"pipelines.planner.adopt":                             background,
 	"scheduling.reviser.reviseAll":                        background,
 	"scheduling.Service.serveRuns":                        background,

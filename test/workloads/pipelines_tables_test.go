@@ -70,8 +70,7 @@ func TestARuntimeGetsTasksOnlyWithASupportedProtocol(t *testing.T) {
 		for r.Protocol = range api.OldestProtocol {
 			failWith(t, errs.VersionTooOld, "upgrade it to 0.7.0", s.root, &api.Poll, &r.PollRequest)
 		}
-		t.Log(s.do(&api.Get, "p").State, s.do(&api.Get, "p").Reason)
-		t.Fail()
+		s.await("p", api.Pending, "start one with nekoq connect")
 
 		r.Protocol, r.Version = api.OldestProtocol, 0
 		r.task("p")

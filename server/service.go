@@ -116,7 +116,12 @@ func (s service) component(n *node) lifecycle.Component {
 	}
 
 	if s.ready != nil {
-		c.Ready = func(ctx context.Context) error { return s.ready(ctx, n) }
+		c.Ready = func(ctx context.Context) error {
+			if err := n.machine.CheckFloor(); err != nil {
+				return err // the cause of whatever the service would report
+			}
+			return s.ready(ctx, n)
+		}
 	}
 	return c
 }

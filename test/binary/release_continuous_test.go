@@ -88,7 +88,8 @@ func TestExtractAndPromotionOfVersion5(t *testing.T) {
 	c.awaitContinuousBackup(t)
 
 	other := startCluster(t, 0)
-	other.MustNekoq("backup", "extract", url, "--key", key, "--keys", "extracted/", "--queue", "extracted")
+	other.MustNekoq("backup", "extract", url, "--key", key, "--keys", "extracted/")
+	other.MustNekoq("backup", "extract", url, "--key", key, "--queue", "extracted")
 	require.Contains(t, other.MustNekoq("kv", "get", "extracted/a"), "a value")
 	require.Contains(t, other.MustNekoq("mq", "peek", "extracted"), "a message")
 

@@ -37,7 +37,7 @@ func TestNewNodeBesideVersion5(t *testing.T) {
 		method, path, _ := strings.Cut(request, " ")
 		status, body := harness.Call(t, upgraded, method, path, "")
 		require.Equal(t, http.StatusServiceUnavailable, status, "%s: %s", request, body)
-		require.Contains(t, body, "stop all nodes", request)
+		require.Contains(t, jsonField(t, body, "detail"), "stop all nodes", request)
 	}
 	require.Equal(t, s.version, c.clusterVersion())
 
@@ -125,7 +125,7 @@ func TestProgramsOfVersion5(t *testing.T) {
 	for _, args := range [][]string{
 		{"pipeline", "apply", "-f", pipeline},
 		{"app", "apply", "-f", filepath.Join(s.vars["testdata"], "v2", "kiosk.yaml")},
-		{"mq", "queues", "set", "inbox", "--description", "changed"},
+		{"mq", "queues", "update", "inbox", "--description", "changed"},
 		{"job", "apply", "-f", jobFileOf(t, jobsWithoutOptions)},
 		{"apply", "-f", jobFileOf(t, jobsWithoutOptions)},
 	} {

@@ -118,10 +118,14 @@ func TestMQTTOfVersion4(t *testing.T) {
 	setRules("allow read topic/orders")
 	c.write(n, "PUT", "/v1/mq/topics/orders", `{"level":"at_most_once"}`)
 	c.write(n, "PUT", "/v1/auth/users/ann", `{"roles":["ann"]}`)
-	_, created := harness.Call(t, n, "POST", "/v1/auth/tokens", `{"user":"ann"}`)
+	tokenOf := func(user string) string {
+		_, created := harness.Call(t, n, "POST", "/v1/auth/tokens", `{"user":"`+user+`"}`)
+		return jsonField(t, created, "token")
+	}
 
-	ann := mqtt.Options{ID: "ann", Resume: true, Password: jsonField(t, created, "token")}
-	panel, sender := mqtt.Options{ID: "panel", Resume: true, Password: n.Token}, mqtt.Options{ID: "sender", Password: n.Token}
+	ann := mqtt.Options{ID: "ann", Resume: true, Password: tokenOf("ann")}
+	panel := mqtt.Options{ID: "panel", Resume: true, Password: tokenOf("root")}
+	sender := mqtt.Options{ID: "sender", Password: panel.Password}
 	for filter, options := range map[string]mqtt.Options{"orders/#": ann, "door": panel} {
 		d := connectDevice(t, n, options)
 		d.subscribe(1, filter)

@@ -29,6 +29,6 @@ func (d Dir) CheckUpgrade(cfg *configs.Config) error {
 	return errs.New(errs.InvalidArgument,
 		"cluster.auto_upgrade = false: the data in %s is at cluster version %d. This binary would have to raise that to %d, "+
 			"and the previous one could not return; nothing was changed. First upgrade to %s and run `nekoq cluster finalize`. "+
-			"Or take a backup, stop all nodes, and start them with this binary and cluster.auto_upgrade = true",
+			"Or take a backup, and start this binary with cluster.auto_upgrade = true; in a cluster, stop all nodes first",
 		d.Path, max(file.ClusterVersion, logged), clusterversion.Floor, clusterversion.ReleaseOf(clusterversion.Floor))
 }

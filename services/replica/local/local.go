@@ -97,7 +97,7 @@ func New(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := raiseFromBelowFloor(opts.Machine, opts.Clock); err != nil {
+	if err := raiseFromBelowFloor(opts.Machine, opts.Clock, opts.Logger); err != nil {
 		return nil, err
 	}
 
@@ -128,13 +128,16 @@ func New(opts Options) (*Replica, error) {
 
 // raiseFromBelowFloor moves a state that is empty, or too old to serve, to the newest cluster version. That happens
 // before any service reads it.
-func raiseFromBelowFloor(m *state.Machine, c clock.Clock) error {
+func raiseFromBelowFloor(m *state.Machine, c clock.Clock, log *slog.Logger) error {
 	if !m.IsBelowFloor() {
 		return nil
 	}
 	view := m.View()
 	if view == nil {
 		return errs.New(errs.ShuttingDown, "the state machine is closed")
+	}
+	if view.Revision() > 0 {
+		log.Info("raising the cluster version", "from", view.ClusterVersion(), "to", state.MaxClusterVersion)
 	}
 	entry := state.RaiseFromBelowFloor(view, state.MaxClusterVersion, c.Now().UnixNano())
 	view.Release()

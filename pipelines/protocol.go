@@ -18,7 +18,7 @@ func protocolOf(view *state.View) int {
 
 // checkProtocol rejects a runtime that would ignore options of its pipelines, such as exclude_tables.
 func checkProtocol(q *api.PollRequest) error {
-	if q.Protocol >= api.OldestProtocol {
+	if q.Protocol >= api.OldestProtocol || q.Leaving { // the last poll names no protocol, and gets no task
 		return nil
 	}
 	return errs.New(errs.VersionTooOld, "runtime %s knows only version %d of the protocol, and the cluster needs at least %d; upgrade it to %s or later",
@@ -27,7 +27,7 @@ func checkProtocol(q *api.PollRequest) error {
 
 // awaitsOffer reports whether a poll is the first of a runtime that names its protocol only after an offer,
 // as those of 0.7.0 do.
-func awaitsOffer(q *api.PollRequest) bool { return q.Protocol == 0 && q.Version == 0 }
+func awaitsOffer(q *api.PollRequest) bool { return q.Protocol == 0 && q.Version == 0 && !q.Leaving }
 
 // offer returns an assignment without tasks, after which the runtime polls again with its protocol.
 func offer(cfg *Config) *api.Assignment {

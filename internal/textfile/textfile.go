@@ -23,8 +23,8 @@ func ToUTF8(b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("invalid UTF-8 at %s; save it as UTF-8", PlaceOf(text, len(text)))
 	}
 
-	// The decoder of UTF-16 has no errors: what it cannot read becomes one of these characters.
-	if !utf8.Valid(b) && bytes.ContainsAny(text, "\x00\ufffd") {
+	// The decoder of UTF-16 has no errors. It accepts half a character, and reads UTF-32 as text with NUL bytes.
+	if isUTF16 := !utf8.Valid(b); isUTF16 && (len(b)%2 != 0 || bytes.ContainsRune(text, 0)) {
 		return nil, errors.New("invalid UTF-16; save it as UTF-8")
 	}
 	return text, nil

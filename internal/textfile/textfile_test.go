@@ -13,6 +13,7 @@ func TestToUTF8(t *testing.T) {
 	for saved, want := range map[string]string{
 		"":                              "",
 		"a":                             "a",
+		"\xff\xfe\xfd\xff":              "\ufffd",
 		"\ufeff":                        "",
 		"\ufeffä\r\n":                   "ä\r\n",
 		"\ufffd\x00":                    "\ufffd\x00",

@@ -87,7 +87,10 @@ func TestExtractAndPromotionOfVersion5(t *testing.T) {
 	c.write(n, "POST", "/v1/mq/queues/extracted/messages", `{"messages":[{"text":"a message"}]}`)
 	c.awaitContinuousBackup(t)
 
-	other := startCluster(t, 0)
+	other := prepareCluster(t, 0)
+	other.restoreFromURL(url, n)
+	other.write(other.Nodes[0], "DELETE", "/v1/warehouse/kv/extracted/a", "")
+	other.write(other.Nodes[0], "DELETE", "/v1/mq/queues/extracted", "")
 	other.MustNekoq("backup", "extract", url, "--key", key, "--keys", "extracted/")
 	other.MustNekoq("backup", "extract", url, "--key", key, "--queue", "extracted")
 	require.Contains(t, other.MustNekoq("kv", "get", "extracted/a"), "a value")
@@ -101,7 +104,9 @@ func TestExtractAndPromotionOfVersion5(t *testing.T) {
 
 	site.awaitClusterVersion(state.MaxClusterVersion)
 	s.cli, s.restored = bin, true
-	s.requireSameData(t, promoted, before, changedByRestore...)
+	s.requireSameData(t, promoted, before, append([]string{"tokens"}, changedByRestore...)...) // a promotion adds one for root
+	s.vars["id"] = "promoted"
+	s.run(t, promoted, "work.txt")
 	s.use(t, promoted)
 }
 

@@ -31,6 +31,7 @@ func TestNewNodeBesideVersion5(t *testing.T) {
 	upgraded.UseBinary(bin)
 	require.NoError(t, upgraded.Start())
 	awaitLog(t, upgraded.Process, "supports only cluster version 5", "stop all nodes", "nekoq cluster finalize")
+	awaitLog(t, upgraded.Process, "HTTP API") // the banner follows the start of the listeners
 	c.write(old, "PUT", "/v1/warehouse/kv/meanwhile", "kept")
 
 	for _, request := range []string{"GET /readyz", "GET /v1/warehouse/kv/before", "PUT /v1/warehouse/kv/rejected"} {

@@ -162,7 +162,7 @@ func (f *fakeRuntime) report(t api.Task, status api.Status) {
 
 func (f *fakeRuntime) leave() {
 	f.t.Helper()
-	f.Leaving = true
+	f.Leaving, f.Protocol, f.Version = true, 0, 0 // as a real runtime sends it
 	require.Empty(f.t, f.poll().Tasks)
 }
 

@@ -114,7 +114,7 @@ func TestTasksGoToTheLeastBusyAndStay(t *testing.T) {
 		require.Empty(t, unlabelled.poll().Tasks)
 
 		// A poll that was abandoned before the runtime left does not bring it back.
-		a.Leaving = false
+		a.Leaving, a.Protocol = false, api.OldestProtocol
 		a.poll()
 		require.Len(t, succeed(t, s.root, &api.ListRuntimes, &operation.Empty{}).Runtimes, 3)
 

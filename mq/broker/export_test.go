@@ -125,7 +125,6 @@ func (d *Door) MayPublish(user, subject string) bool {
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.
 func (d *Door) SyncsEachWrite() bool { return d.running.CurrentServer().JetStreamConfig().SyncAlways }
 
-
 // RoutedMessages returns how many messages have reached the bridge through the server.
 func (d *Door) RoutedMessages() uint64 { return d.running.CurrentBridge().Conn.Stats().InMsgs }
 

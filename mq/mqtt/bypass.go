@@ -118,7 +118,6 @@ func (b *bypass) awaitMark(ctx context.Context, mark mqtttable.Mark) {
 
 // prepare keeps a batch from overtaking the earlier messages of its connections, and returns its mark.
 func (b *bypass) prepare(turns []turn) mqtttable.Mark {
-
 	mark := mqtttable.Mark{Source: b.source}
 	for i := range turns {
 		t := &turns[i]

@@ -74,7 +74,7 @@ func TestExtractAndPromotionOfVersion5(t *testing.T) {
 	f := startFleet(c, s)
 	c.awaitContinuousBackup(t)
 
-	site := prepareCluster(t, 1, s.settings()...)
+	site := prepareCluster(t, 1, append(s.settings(), "pipelines.runtime=on")...)
 	standbyDir := site.Nodes[0].Dir
 	standby, err := process.Start(site.Dir, "standby", nil, bin, "standby", "follow", url, "--key", key, "--data-dir", standbyDir)
 	require.NoError(t, err)

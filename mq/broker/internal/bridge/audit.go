@@ -43,7 +43,6 @@ func (s *callServer) auditStreamCall(m *nats.Msg) {
 		return
 	}
 
-
 	auth.Note(s.auth, s.principalOf(call.Client), auth.Demand{
 		Action:   auth.Action(auditVerbs[verb]),
 		Resource: grant.ResourceOf("topic", stream),

@@ -26,7 +26,7 @@ func (a *Attached) lag() replica.Lag {
 	return a.Meter.Lag()
 }
 
-// isBehind reports whether node id was behind at its latest report. Older versions never say so.
+// isBehind reports whether node id was behind at its latest report.
 func (h *health) isBehind(id string) bool {
 	r := h.get(id).report
 	return r != nil && r.Lag != nil && r.Lag.Behind
@@ -34,18 +34,9 @@ func (h *health) isBehind(id string) bool {
 
 // noteProgress passes the response to a ping to the meter.
 func (a *Attached) noteProgress(sent time.Time, r *api.Report) {
-	if a.Meter != nil {
-		a.Meter.NoteProgress(sent, r.AppliedIndex, reportedLag(r))
+	if a.Meter != nil && r.Lag != nil {
+		a.Meter.NoteProgress(sent, r.AppliedIndex, replica.Lag{Known: r.Lag.Known, Age: time.Duration(r.Lag.Age), Behind: r.Lag.Behind})
 	}
-}
-
-// reportedLag returns the lag of a report's applied index. Older versions do not measure it, so they
-// count only while they lead: a leader has applied every write that it has acknowledged.
-func reportedLag(r *api.Report) replica.Lag {
-	if r.Lag == nil {
-		return replica.Lag{Known: r.LeaderID == r.ID}
-	}
-	return replica.Lag{Known: r.Lag.Known, Age: time.Duration(r.Lag.Age), Behind: r.Lag.Behind}
 }
 
 func lagForReport(lag replica.Lag) *api.Lag {

@@ -59,7 +59,7 @@ func (sc *serverConn) announceStatus() {
 }
 
 // Behind reports whether the server's node has no leader or lags far behind it, so that its stale reads and
-// watches may miss changes. It follows changes only if Options.OnBehind is set. Older servers never report it.
+// watches may miss changes. It follows changes only if Options.OnBehind is set.
 func (c *Conn) Behind() bool { return c.behind.Load() }
 
 func (c *Conn) handleStatus(body []byte) error {

@@ -25,7 +25,6 @@ type Cluster struct {
 	Hashes *HashReport `json:"hashes,omitempty"`
 	// Streams is nil if there are no JetStream streams.
 	Streams *Streams `json:"streams,omitempty"`
-	// Site is empty in the response of an earlier release.
 	Site string `json:"site,omitempty" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."`
 
 	PendingVersion uint32 `json:"pending_version,omitempty" doc:"Cluster version that finalizing the upgrade would enable; absent if no upgrade waits for that."`
@@ -139,9 +138,9 @@ type Report struct {
 	Trust *Standing `json:"trust,omitempty"`
 	// ManualUpgrade is true if the node has cluster.auto_upgrade = false.
 	ManualUpgrade bool `json:"manual_upgrade,omitempty"`
-	// Lag is the lag of AppliedIndex. Older versions do not send it.
+	// Lag is the lag of AppliedIndex.
 	Lag *Lag `json:"lag,omitempty"`
-	// Syncs is nil before the node's first write to its log. Older versions do not send it.
+	// Syncs is nil before the node's first write to its log.
 	Syncs         *Syncs `json:"syncs,omitempty"`
 	InMaintenance bool   `json:"in_maintenance,omitempty"`
 	Stopping      bool   `json:"stopping,omitempty"`

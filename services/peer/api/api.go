@@ -25,7 +25,7 @@ type Cluster struct {
 	Hashes *HashReport `json:"hashes,omitempty"`
 	// Streams is nil if there are no JetStream streams.
 	Streams *Streams `json:"streams,omitempty"`
-	Site string `json:"site,omitempty" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."`
+	Site    string   `json:"site,omitempty" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."`
 
 	PendingVersion uint32 `json:"pending_version,omitempty" doc:"Cluster version that finalizing the upgrade would enable; absent if no upgrade waits for that."`
 }

@@ -219,7 +219,7 @@ func defaultEnv(bin string) (env []string) {
 		return known.([]string)
 	}
 
-	settings, _ := exec.Command(bin, "config", "print").Output()
+	settings, _ := exec.Command(bin, "settings", "print").Output()
 	if strings.Contains(string(settings), "[mq.amqp]") {
 		env = append(env, "NEKOQ_MQ__AMQP__LISTEN=")
 	}

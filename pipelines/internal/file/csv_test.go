@@ -45,15 +45,21 @@ func TestCSVRows(t *testing.T) {
 		`{"a":"ok","b,\"c\"":"1"}`, "!line 9: the text is not valid UTF-8", "!line 10: a quoted field is not closed", `{"a":"last","b,\"c\"":"1"}`)
 }
 
+func TestLogWithAGapIsText(t *testing.T) {
+	for _, text := range []string{"start\x00\x00\x00restart\nb\n", "\x00\x00a\x00b\n", "gr\xfc\xdfe\n\x00\x00b\n", "a\n\x00b\x00c\x00\n"} {
+		require.NoError(t, checkEncoding([]byte(text)), "%q", text)
+	}
+}
+
 func TestUnreadableFilesNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"\xff\xfe\n\x00a\x00":    "not text in UTF-8",
-		"\x00a\x00,\x00b":        "not text in UTF-8",
-		"na\xefve,b\n1,2\n":      "Windows-1252",
-		"a,b,a\n1,2,3\n":         `columns 1 and 3 are both named "a"`,
-		"a,b;c\n1,2;3\n":         "set delimiter",
-		"\"a,b\n1,2\n":           "not closed",
-		"PK\x03\x04\x14\x00\x08": "unpack it",
+		"\xff\xfe\n\x00a\x00":                "not text in UTF-8",
+		"\x00a\x00,\x00b":                    "not text in UTF-8",
+		"na\xefve,b\n1,2\n":                  "Windows-1252",
+		"a,b,a\n1,2,3\n":                     `columns 1 and 3 are both named "a"`,
+		"a,b;c\n1,2;3\n":                     "set delimiter",
+		"\"a,b\n1,2\n":                       "not closed",
+		"PK\x03\x04\x14\x00\x00\x00\x08\x00": "unpack it",
 	} {
 		f := newFixture(t, "a.csv", api.ModeCopy)
 		f.append("a.csv", text)

@@ -43,15 +43,17 @@ func formatOf(spec *api.FileSource, name string) format {
 	return formatLines
 }
 
-// checkEncoding rejects a file that is not text in UTF-8, such as UTF-16 or an archive, by its first line. NUL bytes
-// around the text are padding, and a first line in another 8-bit encoding is only a bad record.
+// checkEncoding rejects a file that is not text in UTF-8, such as UTF-16 or an archive, by the NUL bytes that
+// are scattered over it. Text may have padding at its start, and one gap, as a crash leaves in a log.
 func checkEncoding(head []byte) error {
-	text := bytes.Trim(head, "\x00")
+	text := bytes.TrimLeft(head, "\x00")
 	line, _ := cutLine(text)
-	if !utf8.Valid(line) {
+	if !utf8.Valid(line) { // then its end may be no line end either
 		line = text
 	}
-	if bytes.ContainsRune(line, 0) {
+
+	_, afterGap, _ := bytes.Cut(line, []byte{0})
+	if bytes.ContainsRune(bytes.TrimLeft(afterGap, "\x00"), 0) {
 		return errors.New("the file is not text in UTF-8, but has NUL bytes; save it as UTF-8, unpack it, or exclude it")
 	}
 	return nil

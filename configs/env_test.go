@@ -23,6 +23,13 @@ func TestMisspeltVariablesAreRejected(t *testing.T) {
 	}
 }
 
+func TestAuthEnabledNamesTheCommand(t *testing.T) {
+	for _, source := range []Source{{Set: []string{"auth.enabled=true"}}, {Environ: []string{EnvPrefix + "AUTH_ENABLED=true"}}} {
+		_, err := Load(source)
+		assert.ErrorContains(t, err, "nekoq auth enable")
+	}
+}
+
 func TestNoVariableOfASettingIsIgnored(t *testing.T) {
 	for _, key := range Keys() {
 		name := fieldsByKey[key].envName()

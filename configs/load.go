@@ -283,6 +283,12 @@ func (l *loader) rejectUnknown(key, origin, displayName string) {
 		l.reject(key, origin, errs.New(errs.UnknownField, "%s is a section, not a key", displayName).With(errs.Detail{Field: displayName}))
 		return
 	}
+	if strings.ReplaceAll(key, "_", ".") == mistakenAuthKey { // the nearest key would be audit.enabled
+		l.reject(key, origin, errs.New(errs.UnknownField,
+			"unknown setting %s; remove it, and enable authentication with `nekoq auth enable`", displayName).With(errs.Detail{Field: displayName}))
+		return
+	}
+
 	suggestion := nearestKey(key)
 	if strings.HasPrefix(origin, "env:") {
 		suggestion = fieldsByKey[suggestion].envName()

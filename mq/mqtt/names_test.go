@@ -162,6 +162,11 @@ func TestPublisherMaySendControlCharacters(t *testing.T) {
 	sender.send(sent) // past the log
 	expect(watcher)
 
+	// The queue comes after this copy, which it would otherwise store.
+	copied, err := overNATS.NextMsg(time.Minute)
+	require.NoError(t, err)
+	require.Equal(t, "one  Nats-Rollup: all", copied.Header.Get("error"))
+
 	b.makeQueue("home", "work", api.QueueSpec{})
 	worker := b.connect(mqtt.Options{}).subscribe("$queue/work", 0)
 	sent.QoS = 1
@@ -169,10 +174,6 @@ func TestPublisherMaySendControlCharacters(t *testing.T) {
 	require.Zero(t, sender.expect(mqtt.PubAck).Code)
 	expect(watcher)
 	expect(worker)
-
-	copied, err := overNATS.NextMsg(time.Minute)
-	require.NoError(t, err)
-	require.Equal(t, "one  Nats-Rollup: all", copied.Header.Get("error"))
 
 	sender.Close()
 	expect(watcher)

@@ -107,6 +107,7 @@ func TestFollowerThatLagsDoesNotWaitForAFeedThatItHasMissed(t *testing.T) {
 		const hop = 20 * time.Millisecond
 		c, ctx := cluster.New(t, cluster.Options{}), wait.Context(t)
 		leader, follower := c.WaitLeader(), c.Followers()[0]
+		require.NoError(t, follower.Replica.WaitReady(ctx)) // without the cluster's first entry, it would catch up before it proposes
 		c.Slow(follower, hop)
 		conformance.Hold(ctx, leader.Replica, piggyback.After("other", longHold), register.Fail()) // so that it notes feeds
 
